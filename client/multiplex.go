@@ -22,7 +22,7 @@ const (
 	// streamLifetime is how long a stream takes new calls. The next one follows a renewed token, a failover or a load
 	// balancer, and an unused connection can become idle.
 	streamLifetime = time.Second
-	// reopenPause follows a stream that could not be opened, as on a node of an older release.
+	// reopenPause follows a stream that could not be opened.
 	reopenPause = 5 * time.Second
 	// maxMultiplexed is the size of the largest call on a stream. Larger ones gain little and would delay the others.
 	maxMultiplexed = 16 << 10

@@ -1,7 +1,5 @@
 package client
 
-import "strings"
-
 // RetryConfig returns the gRPC service config for stock clients in any language; docs/retry.json is the same as a
 // file. It makes five attempts over about four seconds, for idempotent methods only, and on another node where the
 // target resolves to several. A node may ask for another delay with the trailer grpc-retry-pushback-ms.
@@ -9,15 +7,20 @@ import "strings"
 // Publish, Ask, SendEvents, Rank and CallActor are idempotent only if every event or call has an id: a stock client
 // that sends none must remove them from the list. [Dial] does that by itself. gRPC does not retry streams; [Producer]
 // and [Subscription] do.
-func RetryConfig() string { return withLaterMethods(RetryServiceConfig) }
-
-// withLaterMethods adds the methods that a released constant cannot gain.
-func withLaterMethods(config string) string {
-	const names = "\"name\": [\n"
-	return strings.Replace(config, names, names+laterMethods, 1)
+func RetryConfig() string {
+	return `{
+  "loadBalancingConfig": [{"round_robin": {}}],
+  ` + methodConfig + `
+}`
 }
 
-const laterMethods = `      {"service": "granary.app.v1.AppService", "method": "ApplyApp"},
+// ownConfig is what [Dial] uses: it stays with the node that it has.
+const ownConfig = "{" + methodConfig + "}"
+
+// methodConfig names methods, never whole services, so that a new RPC is not retried by accident.
+const methodConfig = `"methodConfig": [{
+    "name": [
+      {"service": "granary.app.v1.AppService", "method": "ApplyApp"},
       {"service": "granary.messaging.v1.SubscriptionService", "method": "RestrictSubscription"},
       {"service": "granary.app.v1.AppService", "method": "ListApps"},
       {"service": "granary.app.v1.AppService", "method": "GetApp"},
@@ -56,20 +59,6 @@ const laterMethods = `      {"service": "granary.app.v1.AppService", "method": "
       {"service": "granary.operations.v1.OperationsService", "method": "RecordBackup"},
       {"service": "granary.sql.v1.SyncService", "method": "DescribeSync"},
       {"service": "granary.sql.v1.SyncService", "method": "FindRemovedRows"},
-`
-
-// RetryServiceConfig is [RetryConfig] without the methods of apps.
-const RetryServiceConfig = `{
-  "loadBalancingConfig": [{"round_robin": {}}],
-  ` + methodConfig + `
-}`
-
-// ownConfig is what [Dial] uses: it stays with the node that it has.
-var ownConfig = withLaterMethods("{" + methodConfig + "}")
-
-// methodConfig names methods, never whole services, so that a new RPC is not retried by accident.
-const methodConfig = `"methodConfig": [{
-    "name": [
       {"service": "granary.v1.EventService", "method": "Publish"},
       {"service": "granary.v1.EventService", "method": "Ask"},
       {"service": "granary.messaging.v1.TopicService", "method": "CreateTopic"},
@@ -118,32 +107,11 @@ const methodConfig = `"methodConfig": [{
       {"service": "granary.v1.ReplayService", "method": "ReadStates"},
       {"service": "granary.v1.StreamService", "method": "List"}
     ],
-    ` + retryPolicy + `
-  }]`
-
-const retryPolicy = `"retryPolicy": {
+    "retryPolicy": {
       "maxAttempts": 5,
       "initialBackoff": "0.1s",
       "maxBackoff": "5s",
       "backoffMultiplier": 3,
       "retryableStatusCodes": ["UNAVAILABLE", "RESOURCE_EXHAUSTED"]
-    }`
-
-// ServiceConfig is a retry policy that covers whole services.
-//
-// Deprecated: Use [RetryConfig]. This one also retries SplitShard, which is not idempotent; nodes
-// refuse those retries with the reason NOT_IDEMPOTENT.
-const ServiceConfig = `{
-  "loadBalancingConfig": [{"round_robin": {}}],
-  "methodConfig": [{
-    "name": [
-      {"service": "granary.v1.EventService", "method": "Publish"},
-      {"service": "granary.v1.EventService", "method": "Ask"},
-      {"service": "granary.v1.GrainService"},
-      {"service": "granary.v1.KindService"},
-      {"service": "granary.v1.ClusterService"},
-      {"service": "granary.v1.StreamService", "method": "List"}
-    ],
-    ` + retryPolicy + `
-  }]
-}`
+    }
+  }]`

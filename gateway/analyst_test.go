@@ -7,11 +7,8 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/client"
-	"github.com/granary-dev/granary/gateway"
-	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/testkit"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
-	v1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
 const labelledApp = `
@@ -85,23 +82,4 @@ func TestAnalystSendsOnlyLabels(t *testing.T) {
 	label.ImportId, label.Events = "", []string{events[0], `{"id":0,"value":true,"imported":true}`}
 	byKey.expect(denied, sendEvents, label)
 	s.expectVisits(1)
-}
-
-func TestAnalystKeysWaitForTheUpgrade(t *testing.T) {
-	t.Parallel()
-	s := startSecured(t)
-	mixed := s.serve(func(o *gateway.Options) {
-		o.Catalog = s.catalog.WithActive(func(name string) uint32 {
-			if name == app.EntityKind {
-				return 2
-			}
-			return 1
-		})
-	}).withCertificate(s.dir)
-	for role, reason := range map[string]string{
-		"read:app/a": "", "analyst:app/a": "UPGRADE_PENDING",
-		"analyst": "INVALID_KEY", "analyst:account": "INVALID_KEY", "analyst:stream/fraud.alerts": "INVALID_KEY",
-	} {
-		mixed.expect(reason, v1.AuthService_CreateKey_FullMethodName, &v1.CreateKeyRequest{Name: "k", Roles: []string{role}})
-	}
 }

@@ -6,13 +6,12 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/granary-dev/granary/gateway"
 	"github.com/granary-dev/granary/internal/storage/retention"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
-func TestAnAppsPolicyNeedsItsRoleAndUpgradedNodes(t *testing.T) {
+func TestAnAppsPolicyNeedsItsRole(t *testing.T) {
 	t.Parallel()
 	s := startSecured(t)
 	s.admin.expect("", applyApp, &appv1.ApplyAppRequest{Source: "app: a" + labelledApp})
@@ -31,13 +30,4 @@ func TestAnAppsPolicyNeedsItsRoleAndUpgradedNodes(t *testing.T) {
 			t.Errorf("got %v, want %d policies", res.Policies, want)
 		}
 	}
-	mixed := s.serve(func(o *gateway.Options) {
-		o.Catalog = s.catalog.WithActive(func(name string) uint32 {
-			if name == retention.Kind.Name {
-				return retention.AppVersion - 1
-			}
-			return 1
-		})
-	}).withCertificate(s.dir)
-	mixed.expect("UPGRADE_PENDING", set, limit("a"))
 }

@@ -6,7 +6,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/granary-dev/granary/gateway"
 	"github.com/granary-dev/granary/internal/kinds/queue"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
@@ -76,20 +75,4 @@ func TestOnlyAllowedConsumersConsume(t *testing.T) {
 	}
 	owner.expect("", restrict, restrictTo())
 	expectConsumes(checkout, true)
-}
-
-func TestARestrictionIsRefusedUnlessEveryNodeEnforcesIt(t *testing.T) {
-	t.Parallel()
-	s := startSecured(t)
-	mixed := s.serve(func(o *gateway.Options) {
-		o.Catalog = s.catalog.WithActive(func(name string) uint32 {
-			if name == queue.SubscriptionKind {
-				return queue.RestrictVersion - 1
-			}
-			return 1
-		})
-	}).withCertificate(s.dir)
-	mixed.expect("UPGRADE_PENDING", createRestricted, restricted("fraud.alerts", "key:checkout"))
-	s.admin.expect("", createRestricted, restricted("fraud.alerts"))
-	mixed.expect("UPGRADE_PENDING", restrict, restrictTo("key:checkout"))
 }

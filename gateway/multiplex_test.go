@@ -344,7 +344,7 @@ func TestClientMultiplexes(t *testing.T) {
 	})
 }
 
-func TestClientFallsBackOnOlderNodes(t *testing.T) {
+func TestClientFallsBackWithoutAStream(t *testing.T) {
 	t.Parallel()
 	var opened atomic.Int32
 	n := start(t, func(o *gateway.Options) {

@@ -86,7 +86,7 @@ const (
 
 	InvalidMode    = "INVALID_MODE"    // an unknown repair mode
 	NotSuspended   = "NOT_SUSPENDED"   // only a suspended grain can be repaired
-	UpgradePending = "UPGRADE_PENDING" // the cluster version is too low; upgrade every node first
+	UpgradePending = "UPGRADE_PENDING" // not every node has the feature; finish the upgrade first
 
 	InvalidPolicy = "INVALID_POLICY" // a retention policy is malformed
 	ReservedKind  = "RESERVED_KIND"  // grains of Granary's own kinds cannot be deleted

@@ -220,27 +220,17 @@ func TestHistoryImportedAfterACutoffIsExportedComplete(t *testing.T) {
 func TestBackfillWithoutACutoff(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
-		sales     int
-		next      string
-		upgrading bool
+		sales int
+		next  string
 	}{
-		"small history":   {sales: 1000, next: withShopFeatures(hourlySales)},
-		"no window":       {sales: 1500, next: withShopFeatures(hourlySales + "spent: {sum: sale.cents}, ")},
-		"new label":       {sales: 1500, next: withShopFeatures(hourlySales) + fraudLabel},
-		"rolling upgrade": {sales: 1500, next: withShopFeatures(hourlySales), upgrading: true},
+		"small history": {sales: 1000, next: withShopFeatures(hourlySales)},
+		"no window":     {sales: 1500, next: withShopFeatures(hourlySales + "spent: {sum: sale.cents}, ")},
+		"new label":     {sales: 1500, next: withShopFeatures(hourlySales) + fraudLabel},
 	} {
 		runInBubble(t, name, func(t *testing.T) {
 			r := newRig(t, 1, unlabelled)
 			r.sellAt(everyTenMinutes(test.sales), 1)
 			r.apply(test.next)
-			if full := r.Grains.Catalog; test.upgrading {
-				r.Grains.Catalog = full.WithActive(func(name string) uint32 {
-					if kind, _ := full.Kind(name); name != app.BackfillKind {
-						return kind.Version
-					}
-					return 1
-				})
-			}
 			r.fill(nil)
 			r.wantRecent(0, 600, 6)
 		})

@@ -11,7 +11,6 @@ import (
 
 	"github.com/granary-dev/granary/internal/apps/erase"
 	"github.com/granary-dev/granary/internal/kinds/app"
-	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
 // corrected returns an app whose shops have some features, with pairs of old and new texts replaced.
@@ -238,21 +237,10 @@ func TestStoppedSaleCountsFromItsFirstLabel(t *testing.T) {
 	}
 }
 
-func TestCorrectionsDuringAHeldUpgrade(t *testing.T) {
+func TestLabelWithoutAHashOfItsPaths(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		moved := corrected(netSum, "bad: bool", "bad: {type: bool, from: worse}")
-		r, finalize := newHeldRig(t, map[string]uint32{app.CaseKind: 3, app.DeletionsKind: 1, app.RegistryKind: 2}, moved)
-		r.sendApart("sale", saleOf(1, "ada", "x", 1), saleOf(2, "bob", "x", 1))
-		r.takeBack("sale", "2")
-		for key, cause := range map[string]string{"ada": "with unless", "bob": "retracted event"} {
-			_, err := r.Erase.DeleteEntity(t.Context(), &appv1.DeleteEntityRequest{App: "a", Entity: "card", Key: key})
-			r.wantUpgradePending(err, cause)
-		}
-		r.erase("shop", "x")
-		_, err := r.tryApply(corrected(netSum))
-		r.wantUpgradePending(err, "label failed")
-
-		finalize()
+		r := newOldRig(t, moved)
 		for i, file := range []string{moved, corrected(netSum)} {
 			res, err := r.tryApply(file)
 			r.must(err)

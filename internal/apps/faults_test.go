@@ -49,26 +49,3 @@ func TestProblemMovesWithItsApp(t *testing.T) {
 		}
 	})
 }
-
-func TestFaultsWaitForTheUpgrade(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		r := newRig(t, 1, cardsOnly)
-		full := r.Grains.Catalog
-		r.Grains.Catalog = full.WithActive(func(name string) uint32 {
-			kind, _ := full.Kind(name)
-			if name == app.FaultsKind {
-				return 0
-			}
-			return kind.Version
-		})
-		res := r.sendAndReport(5, `{"card":"1"}`)
-		if len(res.Faults)+len(res.Unavailable) > 0 {
-			t.Errorf("got %v during the upgrade", res)
-		}
-		r.Grains.Catalog = full
-		res = r.sendAndReport(3, `{"card":"1"}`)
-		if len(res.Faults) != 1 || res.Faults[0].Count != 3 {
-			t.Errorf("got %v after it", res)
-		}
-	})
-}

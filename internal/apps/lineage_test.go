@@ -314,10 +314,8 @@ func TestErasureReportsAChargebackOfAnotherOwner(t *testing.T) {
 // As release 0.5.0 did, the first version leaves the chargebacks with their shop, or in grains that they share.
 func TestChargebacksOfAnUpgradedApp(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		r := &rig{t: t, fs: vfs.NewCrashableMem(), shards: 2, settles: true}
-		r.start()
 		source := strings.Replace(byCard.file(), "note: string", "card: string, note: string", 1)
-		r.applyAsOldNode(source)
+		r := newOldRig(t, source)
 		const keyless = `{"id":"old","sale":"1"}`
 		r.buy(1, "ada", "1")
 		r.sendAs("report", true, keyless)

@@ -5,8 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/internal/apps/registry"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
@@ -61,25 +59,5 @@ func TestBlockedItemStaysHiddenThroughAFeedAndAnEdit(t *testing.T) {
 		}
 		change(appv1.ListAction_LIST_ACTION_UNLIST)
 		r.wantList(request, "c a b")
-	})
-}
-
-func TestPinsAndSharesOfZeroWaitForTheUpgrade(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		r := newRig(t, 1, merchandised)
-		r.Grains.Catalog = r.Grains.Catalog.WithActive(func(kind string) uint32 {
-			if kind == "granary.case" {
-				return 2
-			}
-			return 3
-		})
-		for _, removed := range []string{"pin: lists.promoted, ", ", shares: {least: 0}"} {
-			file, err := r.Registry.Parse(t.Context(), strings.Replace(merchandised, removed, "", 1), nil, registry.Anyone)
-			r.must(err)
-			_, err = r.Registry.Apply(t.Context(), file, false, "")
-			if err == nil || answer.Of(err).Reason != answer.UpgradePending {
-				t.Errorf("without %s: got %v", removed, err)
-			}
-		}
 	})
 }

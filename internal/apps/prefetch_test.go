@@ -247,20 +247,20 @@ func TestCommitRoundsOfABusyKey(t *testing.T) {
 	for name, c := range map[string]struct {
 		events, rounds int
 		edit           func(*pastPayment)
-		olderLeader    bool
+		refused        bool
 	}{
 		"distinct times":  {events: 1100, rounds: 2},
 		"three at a time": {events: 30, rounds: 3, edit: func(p *pastPayment) { p.second /= 3 }},
 		"two days":        {events: 48, rounds: 2, edit: func(p *pastPayment) { p.second *= 3600 }},
 		"outcomes":        {events: 20, rounds: 5, edit: func(p *pastPayment) { p.device %= 4 }},
-		"older leader":    {events: 20, rounds: 20, olderLeader: true},
+		"no prefetch":     {events: 20, rounds: 20, refused: true},
 	} {
 		runInBubble(t, name, func(t *testing.T) {
 			r, payments := newImportRig(t, 1), atOneShop(0, c.events)
 			for i := 0; c.edit != nil && i < len(payments); i++ {
 				c.edit(&payments[i])
 			}
-			if c.olderLeader {
+			if c.refused {
 				r.router.beforeCall = func(c *actors.Call) { c.Method = strings.Replace(c.Method, "Prefetch", "Unknown", 1) }
 			}
 			total := int64(0)

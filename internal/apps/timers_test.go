@@ -372,11 +372,3 @@ func TestApplyingTimers(t *testing.T) {
 		}
 	})
 }
-
-func TestTimersDuringAHeldUpgrade(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		r, _ := newHeldRig(t, map[string]uint32{app.EntityKind: 4}, timed(unpaidTimer, ""))
-		_, err := r.tryApply(timed())
-		r.wantUpgradePending(err, "using after")
-	})
-}

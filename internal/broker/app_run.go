@@ -50,18 +50,6 @@ func (m *appMessage) convert(sink *pb.KindSink, created int64) {
 	}
 }
 
-// feedApp delivers one lease as it is. A [Feeder] replaces it once every node is upgraded.
-func (b *Broker) feedApp(ctx context.Context, leased *batch) error {
-	sink := leased.config.Settings.GetKind()
-	run := make([]*appMessage, len(leased.deliveries))
-	for i, d := range leased.deliveries {
-		run[i] = &appMessage{delivery: d, leased: leased}
-		run[i].convert(sink, leased.created)
-	}
-	_, err := b.commitRun(ctx, sink.App, run)
-	return err
-}
-
 // deliveryLog is what a node knows of its deliveries for one subscription.
 type deliveryLog struct {
 	// settled is when it last finished a lease.

@@ -8,9 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/emptypb"
 
-	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/kinds/app"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
@@ -93,17 +91,5 @@ func TestAValueThatDoesNotFitSparesTheOtherFields(t *testing.T) {
 	got, mismatch := convertTo[*probev1.Append](t, decidedOn(`{"amount":0.5,"value":7}`))
 	if !proto.Equal(got, &probev1.Append{Value: 7}) || !strings.Contains(mismatch, "amount") {
 		t.Errorf("got %v, %q", got, mismatch)
-	}
-}
-
-func TestFeaturesWaitForTheUpgrade(t *testing.T) {
-	catalog, err := grains.NewCatalog(app.Kinds()...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	b := &Broker{catalog: catalog.WithActive(func(string) uint32 { return 3 })}
-	err = b.checkFeatures(&pb.Subscription{Stream: "app.decisions/shop", Features: true})
-	if err == nil || answer.Of(err).Reason != answer.UpgradePending {
-		t.Errorf("got %v, want %s", err, answer.UpgradePending)
 	}
 }

@@ -12,7 +12,6 @@ import (
 	"google.golang.org/protobuf/types/known/structpb"
 
 	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/wire"
@@ -34,13 +33,8 @@ func DecidingApp(s *pb.Subscription) string {
 }
 
 func (b *Broker) checkFeatures(s *pb.Subscription) error {
-	switch {
-	case !s.Features:
-		return nil
-	case DecidingApp(s) == "":
+	if s.Features && DecidingApp(s) == "" {
 		return answer.Invalid(answer.InvalidSubscription, "features", "is only for the stream %s/APP", app.DecisionStream)
-	case !capability.SubscribedFeatures.ActiveIn(b.catalog):
-		return capability.Refusal("subscribing to features")
 	}
 	return nil
 }

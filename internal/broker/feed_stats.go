@@ -25,7 +25,7 @@ func (b *Broker) FeedStats(ctx context.Context, app string, visible func(*pb.Sub
 			return nil, err
 		}
 		stats := &appv1.SubscriptionFeed{Name: f.Name, Event: f.Type, Source: f.Source,
-			State: b.feedState(f, s.Paused != ""), LagSeconds: f.Lag.Seconds(), DeadLettered: s.DeadLettered}
+			State: feedState(f, s.Paused != ""), LagSeconds: f.Lag.Seconds(), DeadLettered: s.DeadLettered}
 		if visible(s.Config.Settings) {
 			stats.Stream, stats.Reason = s.Config.Settings.Stream, cmp.Or(f.Waiting, f.Awaits)
 		}
@@ -35,10 +35,8 @@ func (b *Broker) FeedStats(ctx context.Context, app string, visible func(*pb.Sub
 }
 
 // feedState returns a word that is part of the API.
-func (b *Broker) feedState(f FeedProgress, paused bool) string {
+func feedState(f FeedProgress, paused bool) string {
 	switch {
-	case !b.AlignsFeeds():
-		return "unaligned"
 	case f.Stuck:
 		return "stuck"
 	case paused:

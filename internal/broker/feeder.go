@@ -83,11 +83,6 @@ type appFeed struct {
 	invalidTimes invalidTimes
 }
 
-// AlignsFeeds reports whether every node leaves the subscriptions of apps to a [Feeder].
-func (b *Broker) AlignsFeeds() bool {
-	return b.needVersion(queue.SubscriptionKind, queue.AlignVersion) == nil
-}
-
 // Run delivers messages until ctx ends or an error occurs. It may then be called again.
 func (w *Feeder) Run(ctx context.Context) error {
 	b := w.Broker

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/apps/ordered"
 	"github.com/granary-dev/granary/internal/broker/align"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
@@ -25,8 +24,6 @@ func (b *Broker) checkSilence(s *pb.Subscription) error {
 		return nil
 	case AppOf(s) == "":
 		return answer.Invalid(answer.InvalidSubscription, "max_silence", "is only for a subscription to an app")
-	case !capability.FeedSilence.ActiveIn(b.catalog):
-		return capability.Refusal("setting max_silence")
 	}
 	return checkDuration(answer.InvalidSubscription, "max_silence", s.MaxSilence, 0, longestSilence)
 }

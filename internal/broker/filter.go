@@ -17,7 +17,7 @@ func (s *scanner) passes(scan *brokerv1.Scan, p *brokerv1.Point, m *pb.Message, 
 		return wanted && s.matches(m)
 	}
 	matches, err := evaluate[bool](s.filter, m)
-	if err == nil || !s.countsFailures() {
+	if err == nil {
 		return wanted && matches
 	}
 	scan.FilterError, s.urgent = answer.Text(err.Error(), maxReasonBytes), true
@@ -31,9 +31,4 @@ func (s *scanner) passes(scan *brokerv1.Scan, p *brokerv1.Point, m *pb.Message, 
 	at := &brokerv1.Point{Index: p.Index, Ordinal: p.Ordinal, Item: p.Item}
 	scan.Failed, s.bytes = append(scan.Failed, &brokerv1.Span{Point: at, Failures: 1}), s.bytes+failureBytes
 	return false
-}
-
-func (b *Broker) countsFailures() bool {
-	kind, ok := b.catalog.Kind(queue.SubscriptionKind)
-	return ok && b.catalog.ActiveVersion(kind) >= queue.FilterVersion
 }

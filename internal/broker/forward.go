@@ -16,7 +16,6 @@ import (
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/intake"
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/kinds/queue"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
@@ -90,25 +89,19 @@ func (b *Broker) checkSink(ctx context.Context, s *pb.Subscription) error {
 		kind.Name, strings.Join(types, ", "))
 }
 
-// Feed delivers the next batch of a subscription to its kind or app. Any number of nodes may call it at once.
+// Feed delivers the next batch of a subscription to its kind. Any number of nodes may call it at once.
 func (b *Broker) Feed(ctx context.Context, name, consumer string, wait time.Duration) error {
 	req := &pb.PullRequest{Subscription: name, Consumer: consumer, MaxMessages: appBatch, Wait: durationpb.New(wait)}
 	leased, err := b.lease(ctx, req, func(s *pb.Subscription) error {
-		if AppOf(s) == "" {
-			if _, err := b.grains.Kind(s.GetKind().GetKind()); err != nil {
-				return err
-			}
+		if _, err := b.grains.Kind(s.GetKind().GetKind()); err != nil {
+			return err
 		}
 		return b.checkSink(ctx, s)
 	})
 	if leased == nil {
 		return err
 	}
-	if AppOf(leased.config.Settings) != "" {
-		err = b.feedApp(ctx, leased)
-	} else {
-		err = b.feedKind(ctx, leased)
-	}
+	err = b.feedKind(ctx, leased)
 	if err != nil { // an expired lease would count as a failed attempt
 		_ = b.update(ctx, name, &brokerv1.Release{Consumer: consumer, Lease: leased.lease})
 	}
@@ -168,7 +161,7 @@ func (b *Broker) convert(r *reader, kind *grains.Definition, d delivery) (f forw
 	}
 	envelope := &brokerv1.Envelope{Grain: event.Grain, Type: typ.Name, Payload: payload}
 	f = forward{&brokerv1.Forward{AckId: d.AckId, Envelope: envelope, RelayedHops: d.hops}, d.eventTime}
-	if mismatch != "" && b.needVersion(queue.SubscriptionKind, queue.MismatchVersion) == nil {
+	if mismatch != "" {
 		f.Mismatch = answer.Text(mismatch, maxReasonBytes)
 	}
 	return f, nil

@@ -16,16 +16,7 @@ import (
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
 )
 
-// needVersion returns an error unless a kind's active version is at least version.
-func (b *Broker) needVersion(name string, version uint32) error {
-	kind, err := b.grains.Kind(name)
-	if err == nil && b.catalog.ActiveVersion(kind) < version {
-		return shardcall.UpgradePending()
-	}
-	return err
-}
-
-// Available reports whether every node has the kinds that messaging needs.
+// Available reports whether the node has the kinds that messaging needs.
 func (b *Broker) Available() bool {
 	_, err := b.grains.Kind(queue.RegistryKind)
 	return err == nil

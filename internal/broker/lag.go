@@ -91,11 +91,11 @@ func (m *LagMonitor) Sample(ctx context.Context) {
 func (m *LagMonitor) selected(ctx context.Context, names []string) []string {
 	workers := map[string]string{}
 	for name, status := range m.latest {
-		workers[name] = m.Broker.WorkerName(status.Subscription)
+		workers[name] = WorkerName(status.Subscription)
 	}
 	pushed, _ := m.Broker.Pushed(ctx) // the known ones stay here during an outage
 	for _, s := range pushed {
-		workers[s.Name] = m.Broker.WorkerName(s)
+		workers[s.Name] = WorkerName(s)
 	}
 	return slices.DeleteFunc(names, func(name string) bool { return !m.Selects(cmp.Or(workers[name], name)) })
 }

@@ -136,10 +136,10 @@ func (l *Limits) Pause() *granaryv1.RetentionPause {
 		Now: timestamppb.New(time.UnixMicro(l.clock.Now)), Affected: l.aging}
 }
 
-// hasClock reports whether every node knows the confirmed time. Such nodes also hide expired messages.
+// hasClock reports whether the node has the kind that stores the confirmed time.
 func (b *Broker) hasClock() bool {
-	kind, ok := b.catalog.Kind(retention.Kind.Name)
-	return ok && b.catalog.ActiveVersion(kind) >= retention.ClockVersion
+	_, ok := b.catalog.Kind(retention.Kind.Name)
+	return ok
 }
 
 // confirm has no effect if the confirmed time has changed since l was read.

@@ -13,7 +13,6 @@ import (
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
-	"github.com/granary-dev/granary/internal/kinds/queue"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
@@ -127,7 +126,7 @@ var errSlowRead = &routing.OutcomeError{Outcome: actors.Unavailable,
 
 // postpone returns a lease and holds back its unreadable messages, so that the next one has the others.
 func (p *pull) postpone(ctx context.Context, lease uint64, failed *unreadableSpans, start time.Time) error {
-	if ctx.Err() != nil || p.needVersion(queue.SubscriptionKind, 2) != nil {
+	if ctx.Err() != nil {
 		return failed.error
 	}
 	now := p.clock.Now()
@@ -138,7 +137,7 @@ func (p *pull) postpone(ctx context.Context, lease uint64, failed *unreadableSpa
 
 // reportGap counts history that a pull is about to skip, unless it has merely expired.
 func (p *pull) reportGap(ctx context.Context, shard, through uint64) error {
-	if through <= p.state.LastGap[shard] || p.needVersion(queue.SubscriptionKind, 2) != nil {
+	if through <= p.state.LastGap[shard] {
 		return nil
 	}
 	tail := &actors.Tail{Filter: p.source.filter(0)}

@@ -5,18 +5,16 @@ import (
 	"context"
 
 	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/internal/kinds/queue"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
 
-// Pause is like [Broker.Nack], but counts no attempt, and stops deliveries until [Broker.Resume]. It fails with
-// UPGRADE_PENDING until every node supports it.
+// Pause is like [Broker.Nack], but counts no attempt, and stops deliveries until [Broker.Resume].
 func (b *Broker) Pause(ctx context.Context, req *pb.NackRequest) error {
 	ranges, err := rangesOf(req.AckIds)
 	reason := answer.Text(cmp.Or(req.Reason, "no reason given"), maxReasonBytes)
 	return b.update(ctx, req.Subscription, &brokerv1.Pause{Lease: req.Lease, Ranges: ranges, Reason: reason},
-		checkLease(req.Lease), err, b.needVersion(queue.SubscriptionKind, 2))
+		checkLease(req.Lease), err)
 }
 
 // Paused returns why a subscription is paused, or "".
@@ -33,6 +31,5 @@ func (b *Broker) Resume(ctx context.Context, req *pb.ResumeRequest) (*pb.ResumeR
 	if reason, err := b.Paused(ctx, req.Subscription); reason == "" {
 		return &pb.ResumeResponse{}, err
 	}
-	return &pb.ResumeResponse{WasPaused: true},
-		b.update(ctx, req.Subscription, &brokerv1.Resume{}, b.needVersion(queue.SubscriptionKind, 2))
+	return &pb.ResumeResponse{WasPaused: true}, b.update(ctx, req.Subscription, &brokerv1.Resume{})
 }

@@ -1,12 +1,10 @@
 package broker
 
 import (
-	"cmp"
 	"context"
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/granary-dev/granary/internal/kinds/queue"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
@@ -30,11 +28,11 @@ func (b *Broker) admitProducer(ctx context.Context, topic *pb.Topic, req *pb.Pub
 }
 
 // Advance is like [Broker.PublishTo] for a producer, and stores a position in the same turn unless the producer is past
-// it. It returns the producer's last sequence, or fails with UPGRADE_PENDING before it has any effect.
+// it. It returns the producer's last sequence.
 func (b *Broker) Advance(
 	ctx context.Context, topic *pb.Topic, req *pb.PublishRequest, to *brokerv1.Producer,
 ) (uint64, error) {
-	if err := cmp.Or(b.needVersion(queue.ProducerKind, 2), checkPublish(topic, req, b.clock.Now())); err != nil {
+	if err := checkPublish(topic, req, b.clock.Now()); err != nil {
 		return 0, err
 	}
 	done, err := b.admitProducer(ctx, topic, req)

@@ -55,8 +55,8 @@ type report func(now int64) any
 func FeederName(app string) string { return "app:" + app }
 
 // WorkerName returns the name of the worker that delivers a push subscription.
-func (b *Broker) WorkerName(s *pb.Subscription) string {
-	if app := AppOf(s); app != "" && b.AlignsFeeds() {
+func WorkerName(s *pb.Subscription) string {
+	if app := AppOf(s); app != "" {
 		return FeederName(app)
 	}
 	return s.Name
@@ -130,9 +130,7 @@ func (b *Broker) Feeds(ctx context.Context, app string) ([]FeedProgress, error) 
 	all := make([]FeedProgress, len(subscriptions))
 	for i, s := range subscriptions {
 		all[i] = progressOf(s)
-		if b.AlignsFeeds() {
-			all[i].Waiting = "its worker is starting or failing"
-		}
+		all[i].Waiting = "its worker is starting or failing"
 		if n := slices.IndexFunc(cached, func(f ordered.Feed) bool { return f.Name == s.Name }); n >= 0 {
 			all[i].Feed = cached[n]
 		}
@@ -170,7 +168,7 @@ type feedSample struct {
 // SampleFeeds updates [Broker.CachedFeeds] for all apps. Call it about once per second, from one goroutine.
 func (b *Broker) SampleFeeds(ctx context.Context) {
 	pushed, err := b.Pushed(ctx)
-	if err != nil || !b.AlignsFeeds() {
+	if err != nil {
 		return
 	}
 	apps := map[string][]FeedProgress{}

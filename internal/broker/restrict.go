@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/internal/kinds/queue"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
@@ -25,8 +24,7 @@ func (b *Broker) RestrictSubscription(
 	}
 	settings.AllowedConsumers = sortedSet(req.AllowedConsumers)
 	event := &brokerv1.Restrict{AllowedConsumers: settings.AllowedConsumers}
-	err = b.update(ctx, req.Subscription, event,
-		b.needVersion(queue.SubscriptionKind, queue.RestrictVersion), b.checkAllowedConsumers(settings))
+	err = b.update(ctx, req.Subscription, event, b.checkAllowedConsumers(settings))
 	return &pb.RestrictSubscriptionResponse{}, err
 }
 
@@ -49,6 +47,5 @@ func (b *Broker) checkAllowedConsumers(s *pb.Subscription) error {
 				answer.Text(principal, 64))
 		}
 	}
-	// A node of an earlier release would serve every reader.
-	return b.needVersion(queue.SubscriptionKind, queue.RestrictVersion)
+	return nil
 }

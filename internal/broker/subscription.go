@@ -10,7 +10,6 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/queue"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
@@ -100,8 +99,6 @@ func (b *Broker) CreateSubscription(
 	case !req.Paused:
 	case AppOf(s) == "":
 		return nil, answer.Invalid(answer.InvalidSubscription, "paused", "is only for a subscription to an app")
-	case !b.AlignsFeeds():
-		return nil, shardcall.UpgradePending()
 	default:
 		start.Paused = "it was created paused"
 	}

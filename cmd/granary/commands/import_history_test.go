@@ -2,7 +2,6 @@ package commands
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -13,20 +12,16 @@ import (
 	"github.com/granary-dev/granary/grains/merchant"
 	"github.com/granary-dev/granary/internal/kinds/importlog"
 	"github.com/granary-dev/granary/internal/testkit/testnode"
-	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 )
 
-func TestHistoryIsSuggestedAndNeedsVersionFour(t *testing.T) {
-	old := account.Kind
-	isThird := func(l grains.Logic[*accountv1.Account]) bool { return l.Version == 3 }
-	old.Version, old.Handlers, old.Earlier = 3, old.Earlier[slices.IndexFunc(old.Earlier, isThird)].Handlers, nil
-	kinds, err := grains.NewCatalog(old.MustDefine(), merchant.Kind.MustDefine(), importlog.Kind.MustDefine())
+func TestHistoryIsSuggested(t *testing.T) {
+	kinds, err := grains.NewCatalog(account.Kind.MustDefine(), merchant.Kind.MustDefine(), importlog.Kind.MustDefine())
 	if err != nil {
 		t.Fatal(err)
 	}
 	server := testnode.Serve(t, node.ProcessOptions{Options: node.Options{Catalog: kinds}})
-	const warning, refusal = "alerts will reach live subscriptions and webhooks; pass --history", "needs version 4"
-	check := func(flags string, hoursOld []int, exit int, wantOut, wantErr string) {
+	const warning = "alerts will reach live subscriptions and webhooks; pass --history"
+	check := func(flags string, hoursOld []int, wantOut, wantErr string) {
 		t.Helper()
 		file := "id,time,account,merchant,amount\n"
 		for i, hours := range hoursOld {
@@ -37,18 +32,17 @@ func TestHistoryIsSuggestedAndNeedsVersionFour(t *testing.T) {
 			Args: strings.Fields("import transactions - --target " + server.Addr() + " " + flags),
 			In:   strings.NewReader(file), Out: &out, Err: &stderr, Getenv: func(string) string { return "" },
 		})
-		if code != exit || !strings.Contains(out.String(), wantOut) || strings.Contains(out.String(), "warning") ||
+		if code != ExitDone || !strings.Contains(out.String(), wantOut) || strings.Contains(out.String(), "warning") ||
 			!strings.Contains(stderr.String(), wantErr) || strings.Contains(stderr.String(), warning) != (wantErr == warning) {
 			t.Errorf("%s %v: exit %d\n%s\n%s", flags, hoursOld, code, &out, &stderr)
 		}
 	}
-	check("--history", []int{30, 40}, ExitFailed, "", refusal)
-	check("--history --dry-run", []int{30, 40}, ExitFailed, "", refusal)
-	check("--dry-run", []int{1, 2}, ExitDone, "2 events", "")
-	check("--dry-run", []int{1, 30}, ExitDone, "2 events", "")
-	check("--dry-run", []int{30, 1, 40}, ExitDone, "3 events", warning)
-	check("-o json", []int{30, 40}, ExitDone, `"published": 2`, warning)
+	check("--history --dry-run", []int{30, 40}, "2 events", "")
+	check("--dry-run", []int{1, 2}, "2 events", "")
+	check("--dry-run", []int{1, 30}, "2 events", "")
+	check("--dry-run", []int{30, 1, 40}, "3 events", warning)
+	check("-o json", []int{30, 40}, `"published": 2`, warning)
 	server.Stop()
-	check("--dry-run", []int{30}, ExitDone, "no node answered", warning)
-	check("--dry-run --history", []int{30}, ExitDone, "no node answered", "")
+	check("--dry-run", []int{30}, "no node answered", warning)
+	check("--dry-run --history", []int{30}, "no node answered", "")
 }

@@ -18,7 +18,6 @@ import (
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/api"
 	"github.com/granary-dev/granary/internal/api/grain"
-	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/auth"
 	"github.com/granary-dev/granary/internal/broker"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
@@ -121,8 +120,6 @@ func (s *Credentials) checkRoles(ctx context.Context, texts []string) *answer.Re
 	for _, role := range roles {
 		var r *answer.Refusal
 		switch {
-		case role.Action == auth.Analyst && !capability.AnalystRole.ActiveIn(s.All): // older nodes would refuse the key
-			r = answer.Of(capability.Refusal("granting the role analyst"))
 		case role.Kind != "":
 			_, r = s.Intake.Kind("roles", role.Kind)
 		case role.Stream != "" && role.Action != auth.Admin: // an admin may create the topic later

@@ -61,14 +61,7 @@ func (s *Service) listSuspended(
 	if err != nil {
 		return nil, err
 	}
-	parts := func(yield func(*v1.ListSuspendedResponse, error) bool) {
-		for part, err := range suspendedMethod.OnAll(ctx, s.Shards, s.Shards.Table(), req) {
-			// A leader of an older release refuses the read as LOGIC_MISSING, and suspends no grains.
-			if (err == nil || answer.Of(err).Reason != answer.LogicMissing) && !yield(part, err) {
-				return
-			}
-		}
-	}
+	parts := suspendedMethod.OnAll(ctx, s.Shards, s.Shards.Table(), req)
 	found, more, err := api.Merge(parts, page.Limit,
 		func(r *v1.ListSuspendedResponse) ([]*v1.SuspendedGrain, bool) { return r.Grains, false },
 		func(a, b **v1.SuspendedGrain) int { return strings.Compare((*a).Grain, (*b).Grain) })

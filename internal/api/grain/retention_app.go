@@ -10,7 +10,6 @@ import (
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/api"
 	"github.com/granary-dev/granary/internal/base/duration"
-	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/storage/retention"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -19,13 +18,6 @@ import (
 
 // setAppPolicy is SetPolicy for an app. A policy can be removed even after its app was.
 func (s *Retention) setAppPolicy(ctx context.Context, p *retention.Policy) (*v1.SetPolicyResponse, error) {
-	kind, err := s.Erase.Grains.Kind(retention.Kind.Name)
-	if err != nil {
-		return nil, err
-	}
-	if s.Erase.Grains.Catalog.ActiveVersion(kind) < retention.AppVersion {
-		return nil, shardcall.UpgradePending()
-	}
 	a, missing := s.Erase.Apps.LoadFresh(ctx, p.App)
 	if missing != nil && (!retention.Forever(p) || answer.Of(missing).RetryAfter > 0) {
 		return nil, missing

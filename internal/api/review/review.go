@@ -75,7 +75,7 @@ func (s *Service) ListCases(ctx context.Context, req *reviewv1.ListCasesRequest)
 	}
 	var after string
 	scope := fmt.Sprintf("cases %d %q", req.State, []string{req.Source, req.Rule, req.Outcome, req.Key, req.Entity})
-	if req.Order != 0 || req.Ascending { // other tokens stay valid on nodes of earlier releases
+	if req.Order != 0 || req.Ascending { // the other tokens must equal those of release 0.8.0
 		scope += fmt.Sprint(req.Order, req.Ascending)
 	}
 	page, err := api.OpenPage(req, api.ListToken, scope, api.KeyCursor(&after))

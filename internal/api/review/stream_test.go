@@ -9,15 +9,9 @@ import (
 
 	"google.golang.org/protobuf/encoding/protojson"
 
-	"github.com/granary-dev/granary/cluster/node"
-	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/internal/apps"
-	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/apps/reviews"
-	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/testkit"
 	"github.com/granary-dev/granary/internal/testkit/testapp"
-	"github.com/granary-dev/granary/internal/testkit/testnode"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/review/v1"
@@ -190,44 +184,4 @@ func TestAccountsKeepTheirNotes(t *testing.T) {
 		t.Errorf("the case is %v", c)
 	}
 	d.awaitPublished()
-}
-
-func TestMarksDuringAnUpgrade(t *testing.T) {
-	t.Parallel()
-	catalog, ctx, d := testapp.Catalog(), t.Context(), desk{Client: testapp.New(t, nil)}
-	n := testnode.Start(t, node.Options{Catalog: catalog})
-	mixed := catalog.WithActive(func(string) uint32 { return 1 })
-	s := apps.New(mixed, n.Router(), shardcall.SystemClock{}).Reviews
-	file, err := s.Apps.Parse(ctx, labelled, nil, registry.Anyone)
-	d.must(file, err)
-	upgraded := apps.New(catalog, n.Router(), shardcall.SystemClock{}) // an upgrade refuses a new app with chargebacks
-	d.must(upgraded.Registry.Apply(ctx, file, false, ""))
-	d.must(s.Ingest.Send(ctx, &appv1.SendEventsRequest{App: "pay", Event: "payment",
-		Events: []string{payment("a", 1, "ada", "x", 100)}}))
-	var cases []*pb.Case
-	testkit.Eventually(t, "the case", func() bool {
-		cases, _, err = s.List(ctx, []string{"app/pay"}, &pb.ListCasesRequest{}, "", 1)
-		return err == nil && len(cases) == 1
-	})
-
-	req := &pb.MarkCaseRequest{Name: cases[0].Name, State: fraudulent, Note: "too early"}
-	ada := reviews.Reviewer{Principal: "ada", Name: "Ada"}
-	if err := s.Mark(ctx, req, ada); err == nil || answer.Of(err).Reason != answer.UpgradePending {
-		t.Errorf("a note gets %v", err)
-	}
-	req.Note, req.State = "", dismissed
-	if err := s.Mark(ctx, req, ada); err == nil || answer.Of(err).Reason != answer.UpgradePending {
-		t.Errorf("a dismissal gets %v", err)
-	}
-	req.State = fraudulent
-	d.must(nil, s.Mark(ctx, req, ada))
-	res, err := s.Get(ctx, req.Name)
-	d.must(res, err)
-	if res.Case.State != fraudulent || res.Case.Reviewer != "ada" || res.Case.ReviewerName != "" {
-		t.Errorf("the case is %v", res.Case)
-	}
-	testkit.Eventually(t, "the label", func() bool {
-		explained, err := s.Reads.Explain(ctx, &appv1.ExplainDecisionRequest{App: "pay", Id: "a"})
-		return err == nil && len(explained.Labels) == 1
-	})
 }

@@ -11,13 +11,13 @@ import (
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/internal/apps"
 	"github.com/granary-dev/granary/internal/apps/registry"
-	"github.com/granary-dev/granary/internal/apps/reviews"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/review"
 	"github.com/granary-dev/granary/internal/testkit"
 	"github.com/granary-dev/granary/internal/testkit/testapp"
 	"github.com/granary-dev/granary/internal/testkit/testnode"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	entityv1 "github.com/granary-dev/granary/proto/granary/entity/v1"
 	pb "github.com/granary-dev/granary/proto/granary/review/v1"
 )
 
@@ -25,12 +25,21 @@ import (
 type countingRouter struct {
 	routing.Router
 	reads atomic.Int64
+	// noIndex makes each leader report that its index is unusable.
+	noIndex bool
 }
 
 func (c *countingRouter) Read(shard uint64, r *actors.Read) error {
 	if r.List != nil || r.Get != nil && r.Get.Kind.Name == review.KindName ||
 		r.Call != nil && strings.HasSuffix(r.Call.Method, "/Queue") {
 		c.reads.Add(1)
+	}
+	if done := r.Done; c.noIndex && r.Call != nil && strings.HasSuffix(r.Call.Method, "/Queue") {
+		r.Done = func(r *actors.Read) {
+			unusable, _ := (&entityv1.QueueResponse{Unusable: true}).MarshalVT()
+			r.Call.Response = append(r.Call.Response, unusable...)
+			done(r)
+		}
 	}
 	return c.Router.Read(shard, r)
 }
@@ -58,25 +67,24 @@ func TestTotalsReadEachShardOnce(t *testing.T) {
 		return err == nil && len(all) == cases
 	})
 
-	mixed := catalog.WithActive(func(string) uint32 { return 2 })
-	upgrading := apps.New(mixed, router, shardcall.SystemClock{}).Reviews
 	for i, req := range []*pb.ListCasesRequest{{State: open}, {Key: "d1"}, {Rule: "large", Order: pb.Order_ORDER_AMOUNT}} {
 		req.Totals = true
-		poll := func(s reviews.Service) (string, int64) {
+		poll := func(noIndex bool) (string, int64) {
+			router.noIndex = noIndex
 			router.reads.Store(0)
 			page, next, totals, err := s.ListSorted(ctx, sources, req, "", 1)
 			d.must(page, err)
 			return fmt.Sprint(page, next, totals), router.reads.Load()
 		}
-		want, scanned := poll(upgrading)
-		first, _ := poll(s)
+		want, scanned := poll(true)
+		first, _ := poll(false)
 		apply(strings.Replace(labelled, "cents == 1", fmt.Sprint("cents == ", 2+i), 1))
-		second, reads := poll(s)
+		second, reads := poll(false)
 		if first != want || second != want {
 			t.Errorf("%v: got %s and then %s, want %s", req, first, second, want)
 		}
 		if reads != shards+1 || scanned < cases/20 {
-			t.Errorf("%v: %d reads, and %d during an upgrade", req, reads, scanned)
+			t.Errorf("%v: %d reads, and %d without the index", req, reads, scanned)
 		}
 	}
 }

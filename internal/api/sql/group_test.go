@@ -224,7 +224,7 @@ func TestGroupsEqualRows(t *testing.T) {
 	f.at = past
 	check("in the past")
 	f.at, f.beforeScan = nil, func(r *scan.Request) { r.Grouping = nil }
-	check("on older leaders")
+	check("on leaders that do not group")
 }
 
 // sendShops sends a payment for each of 300 minutes, to three shops.

@@ -14,7 +14,6 @@ import (
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/apps/barrier"
-	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/apps/entities"
 	"github.com/granary-dev/granary/internal/apps/lists"
 	"github.com/granary-dev/granary/internal/apps/locate"
@@ -73,7 +72,7 @@ type worker struct {
 	retractions bool
 }
 
-// Run returns nil once a part is filled, its backfill has ended, or a list, a model or an upgrade blocks the version.
+// Run returns nil once a part is filled, its backfill has ended, or a list or a model blocks the version.
 // Another run resumes where it stopped.
 func (s *Service) Run(ctx context.Context, p Part, admit Admit) error {
 	w := &worker{Service: s, part: p, admit: admit}
@@ -116,7 +115,7 @@ func (w *worker) fill(ctx context.Context) error {
 		err = w.commit(ctx, &pb.Advance{})
 	}
 	// A rebuild must not make reads of the past incomplete that were complete before.
-	maySkip := capability.BackfillCutoffs.ActiveIn(w.Grains.Catalog) && w.app.State.Backfill.Rebuild == nil
+	maySkip := w.app.State.Backfill.Rebuild == nil
 	if err == nil && w.state.Revision == 1 && maySkip {
 		err = w.commitCutoffs(ctx)
 	}

@@ -17,9 +17,6 @@ func (w *worker) finish(ctx context.Context) (ready bool, _ error) {
 	if w.part.Index < len(w.app.State.Backfill.Done)-1 {
 		return true, nil
 	}
-	if w.Apps.NeedsUpgrade(w.app.Active, w.app.Pending, w.part.Since) != "" { // an older node has accepted the version
-		return false, nil
-	}
 	ordered := registry.OrderedSeries(w.app.Pending, w.part.Since)
 	recovered := w.app.State.Backfill.Rebuild.GetRecovered()
 	needed := recovered || len(ordered)+len(w.Retrain.Needed(w.app))+len(app.Unsupplied(w.app.State.Pending)) > 0

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/apps/entities"
 	"github.com/granary-dev/granary/internal/apps/eventlog"
 	"github.com/granary-dev/granary/internal/base/pace"
@@ -100,7 +99,7 @@ func sendsOf(e *pb.Advance) int { return len(e.Deliveries) + len(e.Openings) + l
 // newRefill parses the rows that a range has not used yet.
 func (w *worker) newRefill(ctx context.Context, rows []scan.Row, r *pb.Range) (*refill, error) {
 	b := &refill{since: w.part.Since, now: w.Apps.Now().UnixMicro(), aged: map[string]*pb.Entity{}}
-	b.quoting = capability.Forgetting.ActiveIn(w.Grains.Catalog) && len(w.app.Quoting()) > 0
+	b.quoting = len(w.app.Quoting()) > 0
 	version, used := w.app.Pending, entry.Position{Index: r.UsedIndex, Ordinal: r.UsedOrdinal}
 	targets, labels := newTargets(version, b.since), w.app.FillsLabels()
 	needsDecisions := slices.ContainsFunc(version.Entities, func(e *plan.Entity) bool {
@@ -184,22 +183,15 @@ func (w *worker) recoverDecision(ctx context.Context, e *eventlog.Event) error {
 func (w *worker) addLabels(e *missedEvent, record *eventlog.Event) {
 	stored := w.app.Read(record.Event, e.arrived)
 	id, expected, given := stored.Labels(w.part.Since - 1)
-	for _, l := range given {
-		l.Label.Imported = l.Label.Imported && capability.ImportedLabels.ActiveIn(w.Grains.Catalog)
-	}
-	if capability.Retraction.ActiveIn(w.Grains.Catalog) {
-		app.SetOrigins(given, record.Event)
-	}
+	app.SetOrigins(given, record.Event)
 	e.given = given
 	id = cmp.Or(id, record.CaseID)
 	if len(expected) == 0 || id == "" {
 		return
 	}
 	open := &pb.Open{Event: record.Event, Time: stored.Time, Arrived: e.arrived, Owner: record.Owner,
-		Judgment: record.Judgment, Labels: expected, Backfill: true, RowLabels: w.rowLabels(record)}
-	if capability.RedefinedReviews.ActiveIn(w.Grains.Catalog) {
-		open.Flag = app.ReviewDefinitions(w.app.Pending.Event(record.Type))
-	}
+		Judgment: record.Judgment, Labels: expected, Backfill: true, RowLabels: w.rowLabels(record),
+		Flag: app.ReviewDefinitions(w.app.Pending.Event(record.Type))}
 	e.opening = &pb.Opening{Key: plan.CaseKey(w.part.App, record.Type, id), Open: open}
 }
 

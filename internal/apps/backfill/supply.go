@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/actors"
-	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/apps/history"
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/apps/training"
@@ -33,7 +32,7 @@ func (w *worker) supplyPending(ctx context.Context) error {
 	for {
 		err := w.supplyStage(ctx)
 		next := w.app.State.Backfill.Stage + 1
-		if err != nil || next > w.app.LastStage || !capability.BackfillStages.ActiveIn(w.Grains.Catalog) {
+		if err != nil || next > w.app.LastStage {
 			return err
 		}
 		err = w.startStage(ctx, next)

@@ -32,8 +32,7 @@ var claimsMethod = shardcall.NewPeek("granary.entity.v1/Claims",
 		return res, nil
 	})
 
-// Claims returns the claims of any scheme that make some cases aliases. Only an app with aliases may call it, because
-// the leaders of earlier releases cannot answer.
+// Claims returns the claims of any scheme that make some cases aliases.
 func Claims(ctx context.Context, g *shardcall.Grains, keys []string) (claims []*pb.Labelling, failed error) {
 	var waits []func(context.Context) (*pb.ClaimsResponse, error)
 	for _, group := range g.GroupByShard(app.CaseKind, keys) {

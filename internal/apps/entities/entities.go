@@ -8,7 +8,6 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
@@ -63,7 +62,7 @@ type Head struct {
 	Seq    uint64
 }
 
-// Heads omits the keys whose leader runs an earlier release.
+// Heads returns the head of each entity with a key.
 func Heads(ctx context.Context, g *shardcall.Grains, keys []string) (map[string]Head, error) {
 	heads := make(map[string]Head, len(keys))
 	for chunk := range slices.Chunk(keys, shardcall.PeekKeys) {
@@ -87,9 +86,6 @@ func Heads(ctx context.Context, g *shardcall.Grains, keys []string) (map[string]
 // HistoryOrder returns which of an app's decisions on past events are outdated.
 func HistoryOrder(ctx context.Context, g *shardcall.Grains, name string) (*pb.HistoryOrder, error) {
 	order := &pb.HistoryOrder{}
-	if !capability.HistoryOrder.ActiveIn(g.Catalog) {
-		return order, nil
-	}
 	return order, g.Get(ctx, app.OrderGrain(name), order)
 }
 

@@ -50,7 +50,7 @@ var retractedMethod = shardcall.NewPeek("granary.entity.v1/Retracted",
 		return res, nil
 	})
 
-// Retracted returns those among some records whose events are retracted. It needs capability.Retraction.
+// Retracted returns those among some records whose events are retracted.
 func Retracted(ctx context.Context, g *shardcall.Grains, ids []RecordID) (map[RecordID]bool, error) {
 	return pollOwners(ctx, g, ids, false)
 }

@@ -7,10 +7,8 @@ import (
 	"slices"
 
 	"github.com/granary-dev/granary/actors"
-	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/apps/entities"
 	"github.com/granary-dev/granary/internal/apps/eventlog"
-	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/persistence/entry"
@@ -20,34 +18,10 @@ import (
 // An owner's events have counted in other entities and their decisions, so the corrections of those events outlive it:
 // its earlier retractions, and the later voids of its recent payments.
 
-// checkUpgrade refuses a deletion that would lose corrections, or leave the key's values in other entities for good.
-func (s *Service) checkUpgrade(ctx context.Context, a *registry.App, key string) error {
-	if !capability.Forgetting.ActiveIn(s.Grains.Catalog) && len(a.Quoting()) > 0 {
-		return capability.Refusal("deleting a key of an app that has features with last or top")
-	}
-	if !a.State.HasCases || capability.Remnants.ActiveIn(s.Grains.Catalog) {
-		return nil
-	}
-	f, err := s.newForgetter(ctx, a, key)
-	if f == nil || err != nil {
-		return err
-	}
-	if len(f.state.RetractedSeqs) > 0 {
-		return errRetractions()
-	}
-	_, err = f.remnants(ctx)
-	return err
-}
-
-func errRetractions() error { return capability.Refusal("deleting a key that owns a retracted event") }
-
 // addRetraction notes a record if it is a retraction.
 func (c *closer) addRetraction(r *actors.HistoryRecord) error {
 	if r.Type != entry.Input || r.Event != app.RetractEventType {
 		return nil
-	}
-	if !capability.ErasedRetractions.ActiveIn(c.grains.Catalog) {
-		return errRetractions()
 	}
 	e := &pb.RetractEvent{}
 	err := e.UnmarshalVT(r.Payload)
@@ -93,9 +67,6 @@ func (f *forgetter) remnants(ctx context.Context) (map[uint64]*pb.Remnant, error
 		if labels := remnantLabels(others, byLabel); labels != nil {
 			remnants[e.Seq] = &pb.Remnant{Arrived: e.Arrived, Labels: labels}
 		}
-	}
-	if len(remnants) > 0 && !capability.Remnants.ActiveIn(f.grains.Catalog) {
-		return nil, capability.Refusal("deleting a key whose recent events count in another entity's feature with unless")
 	}
 	return remnants, nil
 }

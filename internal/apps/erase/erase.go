@@ -68,9 +68,6 @@ func (s *Service) DeleteGrain(ctx context.Context, key string) (*v1.DeleteGrainR
 	if a.App == nil {
 		return s.Grains.DeleteGrain(ctx, grain)
 	}
-	if err := s.checkUpgrade(ctx, a, key); err != nil {
-		return nil, err
-	}
 	return s.newErasure(name).deleteGrains(ctx, key)
 }
 

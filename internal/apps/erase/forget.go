@@ -13,7 +13,6 @@ import (
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/apps/backfill"
 	"github.com/granary-dev/granary/internal/apps/barrier"
-	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/apps/entities"
 	"github.com/granary-dev/granary/internal/apps/eventlog"
 	"github.com/granary-dev/granary/internal/apps/registry"
@@ -60,9 +59,6 @@ type quote struct {
 
 // newForgetter returns nil if the owner cannot take a Retract.
 func (s *Service) newForgetter(ctx context.Context, a *registry.App, owner string) (*forgetter, error) {
-	if !capability.Forgetting.ActiveIn(s.Grains.Catalog) {
-		return nil, nil
-	}
 	state := &pb.Entity{}
 	err := s.Grains.Get(ctx, app.EntityGrain(owner), state)
 	if err != nil && answer.Of(err).Reason == answer.LogicMissing { // a suspended grain can still be deleted

@@ -130,9 +130,8 @@ func (s *survey) addOwner(ctx context.Context, key string) error {
 	s.erased[key] = true
 	s.owners = append(s.owners, key)
 	s.response.Owners = append(s.response.Owners, app.EntityGrain(key))
-	err := s.checkUpgrade(ctx, s.app, key)
-	if err != nil || !s.ownsItsActivity(key) {
-		return err
+	if !s.ownsItsActivity(key) {
+		return nil
 	}
 	dependents, err := s.dependentsOf(ctx, s.entityOf(key), key)
 	s.ownerDependents = append(s.ownerDependents, dependents...)

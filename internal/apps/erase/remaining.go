@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/apps/entities"
 	"github.com/granary-dev/granary/internal/apps/eventlog"
 	"github.com/granary-dev/granary/internal/kinds/app"
@@ -53,9 +52,6 @@ func (s *survey) keptKey() string { return app.DeletionRef(s.key).Key + "/kept" 
 // remember journals the hashes of the indirect events, personal keys and actors, for [survey.recall]. The type of a key
 // is its entity's prefix.
 func (s *survey) remember(ctx context.Context) error {
-	if !capability.KeptEvents.ActiveIn(s.Grains.Catalog) {
-		return nil
-	}
 	byType := map[string][]uint64{}
 	for _, events := range s.found {
 		for _, e := range events {

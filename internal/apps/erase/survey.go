@@ -127,11 +127,7 @@ func (s *survey) isItem() bool { return s.active() != nil && s.app.Active.IsItem
 func (s *survey) clientKey() string { return s.key[len(s.entity.Prefix):] }
 
 // prepare reads the app's versions, and waits for the lines, aliases and samples that are on their way.
-func (s *survey) prepare(ctx context.Context) error {
-	err := s.checkUpgrade(ctx, s.app, s.key)
-	if err != nil {
-		return err
-	}
+func (s *survey) prepare(ctx context.Context) (err error) {
 	s.references, err = s.Locate.References(ctx, s.app)
 	if err != nil {
 		return err

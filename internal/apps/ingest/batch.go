@@ -11,7 +11,6 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/apps/faultcount"
 	"github.com/granary-dev/granary/internal/apps/ordered"
 	"github.com/granary-dev/granary/internal/apps/registry"
@@ -124,7 +123,7 @@ func (s *Service) newBatch(a *registry.App, event string) (_ *Batch, err error) 
 	if by := b.routed.ShownBy; by != "" {
 		return nil, answer.Invalid(registry.InvalidEvent, "event", "%s cannot be sent; ranking %s makes it", event, by)
 	}
-	b.header.Live = b.can(capability.LiveEvents) && b.decides()
+	b.header.Live = b.decides()
 	b.header.ForActors = b.routed.Listeners != nil
 	if b.source = event; a.State.Deletions > 0 {
 		b.source += "@" + strconv.FormatUint(uint64(a.State.Deletions), 10)
@@ -133,8 +132,6 @@ func (s *Service) newBatch(a *registry.App, event string) (_ *Batch, err error) 
 	b.template.Kind, b.template.Type, err = s.Grains.EventType(app.EntityKind, app.EventType)
 	return b, err
 }
-
-func (b *Batch) can(c capability.Capability) bool { return c.ActiveIn(b.service.Grains.Catalog) }
 
 // Add checks events, and appends the valid ones and the retries that an earlier version has accepted. It passes each
 // event's index to report, with its row or its fault. An event without an id is deduplicated by any fallback id.
@@ -206,8 +203,6 @@ func (b *Batch) check(json string) (declared, routed plan.Row, fault *plan.Field
 	declared, fault = b.declared.Check(json, b.service.Apps.Now())
 	if fault != nil {
 		fault = b.redactFault(json, fault)
-	} else if !b.can(capability.LenientValues) {
-		fault = b.declared.CheckPlain(json)
 	}
 	routed = declared
 	if fault == nil && b.routed != b.declared {

@@ -11,7 +11,6 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/apps/entities"
 	"github.com/granary-dev/granary/internal/apps/ordered"
 	"github.com/granary-dev/granary/internal/apps/registry"
@@ -131,19 +130,18 @@ func (d *delivery) addBatch(ctx context.Context, positions []int, how Delivering
 	if d.direct {
 		b.header.LaggingFeeds = b.laggingFeeds()
 	}
-	completes := !d.direct && b.can(capability.EventTime)
 	texts := make([]string, len(positions))
 	for i, position := range positions {
 		texts[i] = d.events[position].JSON
 	}
-	fallbackID := func(i int) string { return b.fallbackID(&d.events[positions[i]]) }
+	fallbackID := func(i int) string { return d.events[positions[i]].FallbackID }
 	err = b.Add(ctx, texts, fallbackID, func(i int, row plan.Row, fault *plan.FieldError) {
 		if fault != nil {
 			d.results[positions[i]] = actors.Result{Outcome: actors.Rejected, Reason: fault.Error()}
 			return
 		}
 		b.noteOtherID(&d.events[positions[i]], row)
-		if completes {
+		if !d.direct {
 			b.completeLast(&d.events[positions[i]], len(d.events) == 1)
 		}
 		d.steps = append(d.steps, &step{batch: b, index: len(b.events) - 1, position: positions[i], row: row})

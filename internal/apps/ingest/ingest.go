@@ -13,7 +13,6 @@ import (
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/intake"
 	"github.com/granary-dev/granary/internal/apps/barrier"
-	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/apps/itemcheck"
 	"github.com/granary-dev/granary/internal/apps/lists"
 	"github.com/granary-dev/granary/internal/apps/locate"
@@ -113,7 +112,7 @@ func (s *Service) prepare(ctx context.Context, req *appv1.SendEventsRequest, sen
 		err = b.offerRowLabels()
 	}
 	if err == nil {
-		err = b.checkOrder(ctx)
+		err = b.noteEarlierLoads(ctx)
 	}
 	switch {
 	case err != nil:
@@ -137,9 +136,7 @@ func (b *Batch) configure(req *appv1.SendEventsRequest) error {
 	b.events = make([]actors.Event, 0, len(req.Events))
 	b.header.History = req.History
 	b.header.Live = b.header.Live && !req.History && !req.FromFile && !b.needsOrder()
-	if req.ImportId != "" && b.can(capability.Retraction) {
-		b.header.ImportId = req.ImportId
-	}
+	b.header.ImportId = req.ImportId
 	if req.History || req.FromFile {
 		b.faults = nil
 	} else {

@@ -5,7 +5,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/apps/entities"
 	"github.com/granary-dev/granary/internal/apps/eventlog"
 	"github.com/granary-dev/granary/internal/kinds/app"
@@ -65,7 +64,7 @@ type caseView struct {
 
 // addLabels adds the accesses of the labels that the segment's events give, or that wait for them.
 func (s *schedule) addLabels(ctx context.Context) error {
-	if s.origin == fromCall || !s.can(capability.Prefetch) {
+	if s.origin == fromCall {
 		return nil
 	}
 	v := caseView{map[string]bool{}, map[string]bool{}, map[string][]string{}, map[string]bool{}}
@@ -73,7 +72,7 @@ func (s *schedule) addLabels(ctx context.Context) error {
 	uses := make([]labelUse, len(s.segment))
 	for i, e := range s.segment {
 		uses[i] = e.labelUse()
-		if s.origin == fromHistory { // an older leader would not name the labelled events
+		if s.origin == fromHistory {
 			uses[i].gives = nil
 		} else {
 			e.anywhere = readsPairs && s.loaded.Pairs(e.batch.routed.Name)
@@ -142,7 +141,7 @@ func (s *schedule) readCases(ctx context.Context, uses []labelUse, v caseView) e
 	for _, shard := range slices.Sorted(maps.Keys(requests)) {
 		res := responses[shard]
 		waiting := res.GetWaiting()
-		if res == nil || res.Labelled && len(waiting) == 0 { // an older leader names none
+		if res == nil {
 			waiting = requests[shard].Cases
 		}
 		if s.origin == fromHistory && res != nil && !res.Labelled { // a false label marks only a stopped event

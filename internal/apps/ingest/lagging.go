@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 )
 
@@ -13,7 +12,7 @@ const maxFeedLag = time.Minute
 
 // laggingFeeds names the stuck or far-behind subscriptions that feed the features of a direct call's decisions.
 func (b *Batch) laggingFeeds() (names []string) {
-	if b.service.Feeds == nil || !b.decides() || !b.can(capability.EventTime) {
+	if b.service.Feeds == nil || !b.decides() {
 		return nil
 	}
 	v := b.loaded.Active

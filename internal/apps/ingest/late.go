@@ -9,7 +9,6 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/apps/entities"
 	"github.com/granary-dev/granary/internal/apps/eventlog"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
@@ -44,7 +43,7 @@ type lateEvent struct {
 // replayForLateEvents takes the events of the next commits. Loads are left to training sets, which read each key once.
 // It returns how many are ready. In an attempt, an event waits for the outcome of an earlier one with the same limit.
 func (b *Batch) replayForLateEvents(ctx context.Context, events []actors.Event) (ready int) {
-	if b.routed.Decider == nil || !b.mayHaveLateEvent(events) || b.err != nil || !b.can(capability.HistoryOrder) {
+	if b.routed.Decider == nil || !b.mayHaveLateEvent(events) || b.err != nil {
 		return len(events)
 	}
 	var late []lateEvent

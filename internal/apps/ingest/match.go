@@ -5,7 +5,6 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/apps/entities"
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
@@ -27,7 +26,7 @@ var openedMethod = shardcall.NewPeek("granary.entity.v1/Opened",
 			if err != nil {
 				return nil, err
 			}
-			if hasEvent(state.(*pb.Case)) {
+			if c := state.(*pb.Case); c.Opened != nil && c.Retracted == 0 {
 				opened.Keys = append(opened.Keys, key)
 			}
 		}
@@ -75,13 +74,8 @@ func (s *Service) MatchLabels(ctx context.Context, req *appv1.MatchLabelsRequest
 	return res, nil
 }
 
-func hasEvent(c *pb.Case) bool { return c.Opened != nil && c.Retracted == 0 }
-
 // openedCases returns those of some cases that have their event.
 func (s *Service) openedCases(ctx context.Context, keys []string) (map[string]bool, error) {
-	if !capability.LabelMatches.ActiveIn(s.Grains.Catalog) {
-		return s.readOpenedCases(ctx, keys)
-	}
 	responses, err := peekCases(ctx, s, openedMethod, keys)
 	opened := map[string]bool{}
 	for _, res := range responses {
@@ -90,18 +84,4 @@ func (s *Service) openedCases(ctx context.Context, keys []string) (map[string]bo
 		}
 	}
 	return opened, err
-}
-
-// readOpenedCases reads each case's state, which the leaders of all releases serve.
-func (s *Service) readOpenedCases(ctx context.Context, keys []string) (map[string]bool, error) {
-	opened := map[string]bool{}
-	for _, key := range keys {
-		c := &pb.Case{}
-		err := s.Grains.Get(ctx, app.CaseGrain(key), c)
-		if err != nil {
-			return nil, err
-		}
-		opened[key] = hasEvent(c)
-	}
-	return opened, nil
 }

@@ -9,7 +9,6 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/granary-dev/granary/actors"
-	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/apps/entities"
 	"github.com/granary-dev/granary/internal/apps/eventlog"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
@@ -25,7 +24,7 @@ const noteTimeout = 500 * time.Millisecond
 // notePastEvents reports the stored events that earlier decisions on history may have missed, and those that were
 // decided as history themselves. A live call does not fail for it.
 func (b *Batch) notePastEvents(ctx context.Context) error {
-	if !b.can(capability.HistoryOrder) || len(b.loaded.Active.Spec.Decide) == 0 {
+	if len(b.loaded.Active.Spec.Decide) == 0 {
 		return nil
 	}
 	note := b.pastEvents()

@@ -10,7 +10,6 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -46,7 +45,7 @@ func (b *Batch) mayBePostponed() bool {
 	isOld := func(e actors.Event) bool { return e.Time != 0 && b.started-e.Time/1000 > plan.MaxAhead.Microseconds() }
 	hasLimit := func(t *plan.Target) bool { return t.Ahead() > 0 }
 	mayReplayLimit := slices.ContainsFunc(b.events, isOld) && slices.ContainsFunc(b.routed.Targets, hasLimit)
-	return (mayReplayLimit || b.routed.MayBeContested()) && b.can(capability.EventTime)
+	return mayReplayLimit || b.routed.MayBeContested()
 }
 
 // replaysLimit reports whether a key whose latest event time is newest may have dropped the window of a limit.

@@ -6,7 +6,6 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/apps/eventlog"
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -18,7 +17,7 @@ import (
 // as an event, which gets the checks of one.
 func (b *Batch) offerRowLabels() error {
 	latest := b.service.Apps.Now().Add(plan.MaxAhead)
-	usable := b.request.History && b.routed.Decider != nil && b.can(capability.RowLabels)
+	usable := b.request.History && b.routed.Decider != nil
 	for i, l := range b.request.FalseLabels {
 		if int(l.Index) >= len(b.events) || !l.Time.IsValid() {
 			return answer.Invalid(registry.InvalidEvent, fmt.Sprintf("false_labels[%d]", i),

@@ -7,15 +7,13 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 )
 
-// run commits the steps of a delivery. Until every node can prefetch for live events, they keep only the order of each
-// owner.
+// run commits the steps of a delivery.
 func (d *delivery) run(ctx context.Context) error {
-	if d.direct || !d.batches[0].can(capability.EventTime) {
+	if d.direct {
 		return d.commitAtOnce(ctx)
 	}
 	s := newSchedule(d.steps, fromFeed)

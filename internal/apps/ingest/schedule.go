@@ -9,7 +9,6 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
@@ -98,7 +97,7 @@ func (s *schedule) next(ctx context.Context) (_ []*step, err error) {
 	return s.running, err
 }
 
-// tryNext returns nil if it has fallen back to a slower way, as for an older node or a suspended grain.
+// tryNext returns nil if it has fallen back to a slower way, as for a suspended grain.
 func (s *schedule) tryNext(ctx context.Context) (steps []*step, err error) {
 	if len(s.segment)+len(s.rest) == 0 {
 		steps, s.repeats = s.repeats, nil
@@ -178,7 +177,7 @@ func (s *schedule) isFenced() bool {
 // mayPrefetch requires history to be in time order.
 func (s *schedule) mayPrefetch() bool {
 	switch {
-	case s.origin == fromCall, !s.can(capability.Prefetch):
+	case s.origin == fromCall:
 		return false
 	case s.origin == fromFeed:
 		return !slices.ContainsFunc(s.segment, (*step).readsPending)

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/granary-dev/granary/actors"
-	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -12,7 +11,7 @@ import (
 )
 
 func (b *Batch) notesTimers() bool {
-	return len(b.loaded.Active.Timers) > 0 && b.can(capability.TimerNotes)
+	return len(b.loaded.Active.Timers) > 0
 }
 
 // noteImport holds the timers that imports have started. It precedes and follows the commit, which may take long.

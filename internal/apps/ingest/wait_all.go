@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/granary-dev/granary/actors"
-	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/apps/eventlog"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -120,9 +119,6 @@ func (b *Batch) awaitMarks(ctx context.Context, cases map[string]bool) (owners [
 	s, keys := b.service, slices.Sorted(maps.Keys(cases))
 	if err := s.Barrier.AwaitFetches(ctx, b.app, s.Grains.ShardsOf(app.CaseKind, keys), cases); err != nil {
 		return nil, err
-	}
-	if !b.can(capability.CaseOwners) {
-		return nil, s.Barrier.AwaitLabels(ctx, b.app)
 	}
 	if err := s.Barrier.AwaitGrains(ctx, app.CaseKind, keys, nil); err != nil {
 		return nil, err

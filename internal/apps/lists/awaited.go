@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -53,9 +52,6 @@ func (s *Service) noteCleared(ctx context.Context, name, list string) error {
 	awaited, _, err := s.Awaited(ctx, a)
 	if !slices.Contains(awaited, list) {
 		return err
-	}
-	if !capability.BackfillStages.ActiveIn(s.grains.Catalog) {
-		return capability.Refusal("backfilling a feature from the empty list " + list)
 	}
 	return s.grains.Ask(ctx, app.RegistryGrain(name), &pb.ListCleared{List: list}, nil)
 }

@@ -16,7 +16,6 @@ import (
 
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/base/duration"
 	"github.com/granary-dev/granary/internal/base/lru"
@@ -98,10 +97,6 @@ func (s *Service) Change(ctx context.Context, req *appv1.ChangeListsRequest) (*a
 	}
 	slices.Sort(change.Keys)
 	change.Keys = slices.Compact(change.Keys)
-	err = s.checkLongerBlocks(ctx, req, change)
-	if err != nil {
-		return nil, err
-	}
 	reply := &pb.ListsChanged{}
 	err = s.askLists(ctx, req.App, "keys", change, reply)
 	if err != nil {
@@ -109,24 +104,6 @@ func (s *Service) Change(ctx context.Context, req *appv1.ChangeListsRequest) (*a
 	}
 	// A retry changes nothing, but must wait too.
 	return &appv1.ChangeListsResponse{Changed: reply.Changed, Kept: reply.Kept}, s.awaitNodes(ctx, req.App)
-}
-
-// checkLongerBlocks refuses a change with which an earlier version of the kind would shorten a block by accident.
-func (s *Service) checkLongerBlocks(ctx context.Context, req *appv1.ChangeListsRequest, change *pb.ChangeLists) error {
-	if change.Remove || req.Shorten || capability.LongerBlocks.ActiveIn(s.grains.Catalog) {
-		return nil
-	}
-	lists, err := s.builtInLists(ctx, req.App)
-	if err != nil {
-		return err
-	}
-	for _, key := range change.Keys {
-		old, _ := lists.Get(change.Name, key)
-		if old.Blocked && table.CompareEnds(change.Until, old.Until) < 0 {
-			return capability.Refusal(fmt.Sprintf("listing %q, which has a longer block, without shorten", key))
-		}
-	}
-	return nil
 }
 
 // askLists reports a rejection as a fault in a field of the request.
@@ -167,8 +144,7 @@ func unknownList(cause error) error {
 // listChange returns the change without its scope and keys.
 func (s *Service) listChange(req *appv1.ChangeListsRequest) (*pb.ChangeLists, error) {
 	change := &pb.ChangeLists{Remove: req.Action == appv1.ListAction_LIST_ACTION_UNLIST,
-		Blocked: req.Action == appv1.ListAction_LIST_ACTION_BLOCK,
-		Shorten: req.Shorten && capability.LongerBlocks.ActiveIn(s.grains.Catalog)}
+		Blocked: req.Action == appv1.ListAction_LIST_ACTION_BLOCK, Shorten: req.Shorten}
 	switch d := req.Duration.AsDuration(); {
 	case !change.Remove && !change.Blocked && req.Action != appv1.ListAction_LIST_ACTION_ALLOW:
 		return nil, answer.Invalid(InvalidList, "action", "must be block, allow or unlist")

@@ -7,7 +7,6 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -148,14 +147,7 @@ func (s *Service) openToChange(ctx context.Context, appName, name string) (*name
 	if table.IsBuiltIn(name) {
 		return nil, answer.Invalid(InvalidList, "list", "%s is built in; change it with block, allow and unlist", name)
 	}
-	l, err := s.openList(ctx, appName, name)
-	if err != nil {
-		return nil, err
-	}
-	if !capability.NamedLists.ActiveIn(s.grains.Catalog) {
-		return nil, capability.Refusal("using a named list")
-	}
-	return l, nil
+	return s.openList(ctx, appName, name)
 }
 
 // Rows returns up to limit rows that follow a cursor, and the next cursor if there are more.

@@ -14,7 +14,7 @@ import (
 const faultTimeout = time.Second
 
 // ReportFaults adds this node's counts to those of the cluster. A share needs no exact counts, so they are dropped if
-// their shard is unavailable, or while some node lacks the kind.
+// their shard is unavailable.
 func (s *Service) ReportFaults(ctx context.Context) {
 	var commits []*shardcall.Commit
 	for name, reports := range s.Apps.TakeFaults {
@@ -48,11 +48,11 @@ func (s *Service) faultEvents(ctx context.Context, name string, reports []*pb.Fa
 	return events
 }
 
-// startFaults reads an app's faults into state, which stays empty while some node lacks the kind.
+// startFaults reads an app's faults into state.
 func (s *Service) startFaults(name string, state *pb.Faults) (wait func(context.Context) error) {
 	kind, err := s.Grains.Kind(app.FaultsKind)
 	if err != nil {
-		return func(context.Context) error { return nil }
+		return func(context.Context) error { return err }
 	}
 	get := &actors.Get{Kind: kind, Key: name}
 	pending := s.Grains.Start(s.Grains.Table().Shard("", kind.Name, name), &actors.Read{Get: get})

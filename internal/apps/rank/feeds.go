@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -17,13 +16,13 @@ const (
 	feedsTimeout = time.Second
 )
 
-// ReportFeed is CatalogService.ReportFeed. It drops the report during an upgrade, which must not fail an import.
+// ReportFeed is CatalogService.ReportFeed.
 func (s Catalogs) ReportFeed(ctx context.Context, req *appv1.ReportFeedRequest) (*appv1.ReportFeedResponse, error) {
 	if size := req.Feed.SizeVT(); size == 0 || size > maxFeedBytes {
 		return nil, answer.Invalid(registry.InvalidEvent, "feed", "has %d bytes; give 1 to %d", size, maxFeedBytes)
 	}
 	a, err := s.Apps.LoadFresh(ctx, req.App)
-	if err == nil && capability.Feeds.ActiveIn(s.Apps.Grains.Catalog) {
+	if err == nil {
 		err = s.Apps.Grains.Ask(ctx, app.SourcesGrain(req.App, a.State), &pb.FeedReport{Feed: req.Feed}, nil)
 	}
 	return &appv1.ReportFeedResponse{}, err
@@ -32,7 +31,7 @@ func (s Catalogs) ReportFeed(ctx context.Context, req *appv1.ReportFeedRequest) 
 // Feeds returns the latest feeds of an app that ranks.
 func (s Catalogs) Feeds(ctx context.Context, name string) ([]*appv1.Feed, error) {
 	a, err := s.Apps.Load(ctx, name)
-	if err != nil || len(a.Newest().Spec.Rank) == 0 || !capability.Feeds.ActiveIn(s.Apps.Grains.Catalog) {
+	if err != nil || len(a.Newest().Spec.Rank) == 0 {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, feedsTimeout)

@@ -16,7 +16,6 @@ import (
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/intake"
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/apps/decisionmetrics"
 	"github.com/granary-dev/granary/internal/apps/ingest"
 	"github.com/granary-dev/granary/internal/apps/itemindex"
@@ -94,9 +93,6 @@ func (s *Service) Rank(ctx context.Context, req *appv1.RankRequest) (*appv1.Rank
 	request, fault := ranking.ReadRequest(ranker, req.Json, now)
 	if fault != nil {
 		return nil, registry.ErrInvalidEvent("json", fault)
-	}
-	if request.Offset > 0 && !capability.RankPaging.ActiveIn(s.Grains.Catalog) {
-		return nil, capability.Refusal("paging a ranking") // older nodes would count the positions from 1
 	}
 	if request.ID == "" {
 		request.ID = s.generateListID(e, ranker.Request)

@@ -4,7 +4,6 @@ package read
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
@@ -188,9 +187,6 @@ func (s *Service) startRead(layout *pb.Layout, req *pb.ReadRequest) func(context
 				calls = append(calls, start(shardcall.ShardKeys{Shard: c.Shard, Keys: c.Keys[size:]}))
 			}
 			all.Revision = max(all.Revision, res.Revision)
-			if len(res.Newest) == 0 { // the leader runs an older release
-				res.Newest = slices.Repeat([]int64{req.At}, len(res.Rows))
-			}
 			for j, row := range res.Rows {
 				at := first[c.Keys[j]]
 				all.Newest[at] = res.Newest[j]

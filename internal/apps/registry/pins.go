@@ -10,7 +10,6 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -69,9 +68,6 @@ func (r *Registry) checkPins(ctx context.Context, active, v *pb.Version) error {
 
 // CheckTraining checks that a training is kept, and that a version has all its inputs.
 func (r *Registry) CheckTraining(ctx context.Context, v *pb.Version, m *appv1.ModelSpec, number uint32) error {
-	if !capability.KeptTrainings.ActiveIn(r.Grains.Catalog) {
-		return capability.Refusal("pinning or accepting a training")
-	}
 	trainer := TrainerOf(v, m)
 	res, err := keptMethod.OnGrain(ctx, r.Grains.Caller, trainer, &pb.ModelsRequest{Key: trainer.Key})
 	if err != nil {

@@ -7,7 +7,6 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -18,9 +17,6 @@ const BackfillRunning = "BACKFILL_RUNNING"
 
 // Rebuild starts a rebuild unless an equal one is running, and returns the number of its version.
 func (r *Registry) Rebuild(ctx context.Context, name string, options *pb.AppRebuild, author string) (uint32, error) {
-	if !capability.Rebuilds.ActiveIn(r.Grains.Catalog) || !capability.Lineage.ActiveIn(r.Grains.Catalog) {
-		return 0, capability.Refusal("rebuilding an app")
-	}
 	for {
 		a, err := r.LoadFresh(ctx, name)
 		if err != nil {

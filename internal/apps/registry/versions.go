@@ -35,26 +35,18 @@ func (r *Registry) Apply(ctx context.Context, f *File, dryRun bool, author strin
 	if err != nil {
 		return nil, err
 	}
-	if !canRetrain(r.Grains.Catalog) {
-		f.keepInputs(a.State.Active.GetSpec())
-	}
-	e, err := applyEvent(r.Grains.Catalog, a.State, f)
+	err = capability.CheckFile(r.Grains.Catalog, parsed)
 	if err != nil {
 		return nil, err
 	}
-	e.Author, e.Bounds = author, r.partBounds()
-	if capability.DisplayNames.ActiveIn(r.Grains.Catalog) {
-		e.AuthorName = f.AuthorName
-	}
+	e := applyEvent(a.State, f)
+	e.Author, e.AuthorName, e.Bounds = author, f.AuthorName, r.partBounds()
 	e.Retrains, err = r.retrains(a, e)
 	if err != nil {
 		return nil, err
 	}
 	res, resolved := app.Outcome(a.State, e, r.Now().UnixMicro())
 	if err := checkVersion(a, e); err != nil && !res.Unchanged {
-		return nil, err
-	}
-	if err := r.checkResolved(ctx, a, resolved); err != nil && !res.Unchanged {
 		return nil, err
 	}
 	if err := r.checkPins(ctx, a.State.Active, resolved.Version); err != nil {
@@ -121,45 +113,25 @@ func (r *Registry) Apply(ctx context.Context, f *File, dryRun bool, author strin
 	return res, r.ConfirmCopies(ctx, grains.Ref{Kind: app.RegistryKind, Key: res.App})
 }
 
-// applyEvent returns the event that applies a file, with only what every node understands.
-func applyEvent(catalog *grains.Catalog, state *pb.App, f *File) (*pb.Apply, error) {
-	if err := checkFile(catalog, state, f); err != nil {
-		return nil, err
-	}
-	if !capability.HasKeysOf("0.6.0", catalog) { // a label that is only a fact keeps its trainer
-		for _, label := range f.Spec.Labels {
-			label.Fact = false
-		}
-	}
-	e := &pb.Apply{Source: f.Source, Spec: f.Spec, Message: f.Message, ExpectedVersion: f.Replaces,
-		SeparateKeys: capability.KeyGenerations.ActiveIn(catalog), DateTables: capability.TableDates.ActiveIn(catalog)}
-	e.KeepTimers = capability.FormerTimers.ActiveIn(catalog) && len(app.Newest(state).GetTimers()) > 0
-	e.FixScripts = app.FixesScripts(state, f.Source, f.Spec)
-	if capability.Lineage.ActiveIn(catalog) {
-		e.Spec = plan.WithLineage(state, f.Spec)
-		e.Owners = plan.NextOwners(state, e.Spec)
-	}
-	hashed, changed := plan.WithLabelPaths(state, e.Spec)
-	if capability.LabelPaths.ActiveIn(catalog) {
-		e.Spec = hashed
-	} else if len(changed) > 0 {
-		return nil, capability.Refusal("changing a path that the label " + changed[0] + " reads")
-	}
-	if capability.Experiments.ActiveIn(catalog) {
-		e.Spec = plan.WithExperiments(state, e.Spec)
-	}
-	if capability.Merchandising.ActiveIn(catalog) {
-		e.Spec = plan.WithAllocations(state, e.Spec)
-	}
-	if capability.HoldoutSalt.ActiveIn(catalog) && plan.HasHoldout(f.Spec) && app.Newest(state).GetSalt() == nil {
+// applyEvent returns the event that applies a file.
+func applyEvent(state *pb.App, f *File) *pb.Apply {
+	newest := app.Newest(state)
+	e := &pb.Apply{Source: f.Source, Message: f.Message, ExpectedVersion: f.Replaces, SeparateKeys: true, DateTables: true,
+		KeepTimers: len(newest.GetTimers()) > 0, FixScripts: app.FixesScripts(state, f.Source, f.Spec)}
+	e.Spec = plan.WithLineage(state, f.Spec)
+	e.Owners = plan.NextOwners(state, e.Spec)
+	e.Spec = plan.WithLabelPaths(state, e.Spec)
+	e.Spec = plan.WithExperiments(state, e.Spec)
+	e.Spec = plan.WithAllocations(state, e.Spec)
+	if plan.HasHoldout(f.Spec) && newest.GetSalt() == nil {
 		e.Salt = []byte(cmp.Or(f.Salt, rand.Text()))
 	}
-	return e, nil
+	return e
 }
 
 // retrains reports whether the models must be trained for a version before it becomes active.
 func (r *Registry) retrains(a *App, e *pb.Apply) (bool, error) {
-	if a.App == nil || !canRetrain(r.Grains.Catalog) {
+	if a.App == nil {
 		return false, nil
 	}
 	_, resolved := app.Outcome(a.State, e, r.Now().UnixMicro())
@@ -282,11 +254,6 @@ func (r *Registry) Status(name string, a *App) *appv1.App {
 	since := a.State.Backfill.Since
 	status.Pending = describe(a.State, a.State.Pending)
 	status.Backfill = &appv1.Backfill{StartTime: timestamppb.New(time.UnixMicro(since))}
-	if work := r.NeedsUpgrade(a.Active, a.Pending, since); work != "" {
-		status.Backfill.Blocked = fmt.Sprintf("version %d stays pending, because %s is not possible during the upgrade",
-			a.Pending.Number, work)
-		status.Backfill.Remedy = capability.Remedy
-	}
 	for _, label := range a.Pending.Labels {
 		if label.Since == since {
 			status.Backfill.Features = append(status.Backfill.Features, label.Name)
@@ -345,6 +312,13 @@ func (r *Registry) readApply(ctx context.Context, name string, applied *pb.Appli
 		err = e.UnmarshalVT(records[0].Payload)
 	}
 	return e, err
+}
+
+// PredatesLineage reports whether an app may have been created before the versions of release 0.6.0 were active.
+func (r *Registry) PredatesLineage(ctx context.Context, a *App) bool {
+	first := a.State.History[0]
+	e, err := r.readApply(ctx, a.Active.Spec.App, first)
+	return err != nil || first.Number > 1 || len(e.Owners) == 0
 }
 
 // EventAt returns a type of event as a version declares it, which has the names of that version's features. If the app

@@ -13,7 +13,6 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/apps/barrier"
-	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/apps/entities"
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
@@ -39,7 +38,7 @@ type Service struct {
 // RetractEvents is RetractionService.RetractEvents.
 func (s *Service) RetractEvents(ctx context.Context, req *appv1.RetractEventsRequest,
 ) (*appv1.RetractEventsResponse, error) {
-	a, err := s.loadApp(ctx, req.App)
+	a, err := s.Apps.LoadFresh(ctx, req.App)
 	if err != nil {
 		return nil, err
 	}
@@ -89,13 +88,6 @@ func (s *Service) RetractEvents(ctx context.Context, req *appv1.RetractEventsReq
 			"history, from which events cannot be retracted; the others are retracted", len(res.Unknown), res.Unknown[0]))
 	}
 	return res, err
-}
-
-func (s *Service) loadApp(ctx context.Context, name string) (*registry.App, error) {
-	if !capability.Retraction.ActiveIn(s.Grains.Catalog) {
-		return nil, capability.Refusal("retracting events")
-	}
-	return s.Apps.LoadFresh(ctx, name)
 }
 
 func checkRetraction(a *registry.App, req *appv1.RetractEventsRequest) error {

@@ -27,7 +27,7 @@ const maxInexact = 64
 
 // UndoImport is RetractionService.UndoImport.
 func (s *Service) UndoImport(ctx context.Context, req *appv1.UndoImportRequest) (*appv1.UndoImportResponse, error) {
-	a, err := s.loadApp(ctx, req.App)
+	a, err := s.Apps.LoadFresh(ctx, req.App)
 	if err != nil {
 		return nil, err
 	}

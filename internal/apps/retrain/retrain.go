@@ -16,7 +16,6 @@ import (
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/apps/barrier"
-	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/apps/lists"
 	"github.com/granary-dev/granary/internal/apps/locate"
 	"github.com/granary-dev/granary/internal/apps/registry"
@@ -91,7 +90,7 @@ func (s *Service) inspect(ctx context.Context, trainer grains.Ref, req *pb.Outda
 
 // Needed returns what the trainers must do for an app's pending version, if it has one.
 func (s *Service) Needed(a *registry.App) []plan.Retraining {
-	if a.App == nil || a.Pending == nil || !capability.Retraining.ActiveIn(s.Grains.Catalog) {
+	if a.App == nil || a.Pending == nil {
 		return nil
 	}
 	return plan.Retrainings(a.Active, a.Pending)

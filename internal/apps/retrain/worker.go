@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/apps/registry"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -16,9 +15,6 @@ const loadPause = 2 * time.Second
 
 // Workers lists a worker for each app that has a learnt model. It reads an app only when that has changed.
 func (s *Service) Workers(ctx context.Context) (map[string]func(context.Context) error, error) {
-	if !capability.Retraining.ActiveIn(s.Grains.Catalog) {
-		return nil, nil
-	}
 	learns := func(a *registry.App) bool { return len(registry.LearntModels(a.Active.Spec)) > 0 }
 	names, err := s.learning.Update(ctx, s.Apps, learns)
 	workers := map[string]func(context.Context) error{}

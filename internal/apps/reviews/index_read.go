@@ -35,10 +35,6 @@ func serveQueue(p actors.Peeker, req *pb.QueueRequest) (*pb.QueueResponse, error
 		return nil, err
 	}
 	res := &pb.QueueResponse{LastHash: extent.LastHash}
-	if req.List.GetOrder() == reviewv1.Order_ORDER_AMOUNT && !req.MajorUnits { // release 0.6.0 has other positions
-		res.Unusable = true
-		return res, nil
-	}
 	projector, err := projectorFor(p, req)
 	if projector == nil {
 		res.NeedsApp = true
@@ -104,7 +100,7 @@ func indexVersion(v *plan.Version) uint64 {
 
 // readIndexes returns each shard's response for a source, once all have built their indexes.
 func (q *search) readIndexes(ctx context.Context, source, after string, limit int) ([]*pb.QueueResponse, error) {
-	req := &pb.QueueRequest{List: proto.CloneOf(q.filter), MajorUnits: true}
+	req := &pb.QueueRequest{List: proto.CloneOf(q.filter), MajorUnits: true} // release 0.8.0 needs it
 	req.List.Source, req.List.PageToken, req.List.PageSize = source, after, uint32(limit)
 	var state *pb.App
 	if source != Accounts {

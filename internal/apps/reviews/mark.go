@@ -10,13 +10,11 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	"github.com/granary-dev/granary/internal/kinds/review"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
-	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 	reviewv1 "github.com/granary-dev/granary/proto/granary/review/v1"
 )
@@ -36,15 +34,8 @@ func (s Service) Mark(ctx context.Context, req *reviewv1.MarkCaseRequest, review
 	switch length := utf8.RuneCountInString(req.Note); {
 	case req.State != reviewv1.State_STATE_FRAUD && req.State != reviewv1.State_STATE_GENUINE && !dismisses(req):
 		return answer.Invalid(InvalidState, "state", "must be STATE_FRAUD, STATE_GENUINE or STATE_DISMISSED")
-	case dismisses(req) && !capability.Dismissals.ActiveIn(s.Apps.Grains.Catalog):
-		return capability.Refusal("dismissing a case")
 	case length > MaxNote:
 		return answer.Invalid(InvalidNote, "note", "has %d characters; at most %d are allowed", length, MaxNote)
-	case length > 0 && !capability.Verdicts.ActiveIn(s.Apps.Grains.Catalog):
-		return capability.Refusal("adding a note to a verdict")
-	}
-	if !capability.DisplayNames.ActiveIn(s.Apps.Grains.Catalog) {
-		reviewer.Name = ""
 	}
 	if req.Decision != nil {
 		return s.markDecision(ctx, req, reviewer)
@@ -142,15 +133,5 @@ func (s Service) markEvent(ctx context.Context, name string, o *pb.OpenReview, m
 		verdict.Event = &pb.Event{Type: event.Name, Json: json, Verdict: true}
 		verdict.Owner = app.EntityGrain(event.OwnerKey(event.Read(json), xxhash.Sum64String(name)))
 	}
-	if capability.Verdicts.ActiveIn(s.Apps.Grains.Catalog) {
-		return s.commit(ctx, verdict, m.Time, review.Grain(name))
-	}
-	// Version 1 of the kind neither publishes nor sends, so the label goes first, as an account's does.
-	if e := verdict.Event; e != nil {
-		_, err = s.Ingest.Send(ctx, &appv1.SendEventsRequest{App: a.Active.Spec.App, Event: e.Type, Events: []string{e.Json}})
-	}
-	if err != nil {
-		return err
-	}
-	return s.commit(ctx, m, m.Time, review.Grain(name))
+	return s.commit(ctx, verdict, m.Time, review.Grain(name))
 }

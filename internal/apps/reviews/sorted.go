@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/apps/registry"
 	reviewv1 "github.com/granary-dev/granary/proto/granary/review/v1"
 )
@@ -60,13 +59,6 @@ func (s Service) ListSorted(ctx context.Context, sources []string, req *reviewv1
 }
 
 func (q *search) fromIndexes(ctx context.Context, after string, limit int) (*summary, error) {
-	needed := capability.ReviewIndex
-	if q.filter.Order == reviewv1.Order_ORDER_AMOUNT { // earlier leaders ignore the currency's decimals
-		needed = capability.ReviewAmounts
-	}
-	if !needed.ActiveIn(q.Apps.Grains.Catalog) {
-		return nil, errNoIndex
-	}
 	all, order := &summary{sums: totals{}}, orderingOf(q.filter)
 	for _, source := range q.sources {
 		responses, err := q.readIndexes(ctx, source, after, limit)

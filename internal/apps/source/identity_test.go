@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/apps"
 	"github.com/granary-dev/granary/internal/auth"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
@@ -16,9 +15,9 @@ import (
 )
 
 // deliver sends a verified delivery through a node with a catalog, and checks a part of the outcome.
-func (f *fixture) deliver(catalog *grains.Catalog, headers map[string]string, body, want string) {
+func (f *fixture) deliver(headers map[string]string, body, want string) {
 	f.Helper()
-	s := apps.New(catalog, f.router, shardcall.SystemClock{}).Sources
+	s := apps.New(f.options.Catalog, f.router, shardcall.SystemClock{}).Sources
 	req := &appv1.SendToSourceRequest{App: f.app.App, Source: "hook", Body: []byte(body), Headers: headers}
 	res, err := s.Commit(f.Context(), must(s.Unpack(f.Context(), req)), f.router, false)
 	if got := fmt.Sprint(res, err); !strings.Contains(got, want) {
@@ -65,7 +64,7 @@ func TestAdyenMessages(t *testing.T) {
 	f := newFixture(t)
 	send := func(code, reference string, cents int, reason, want string) {
 		t.Helper()
-		f.deliver(f.options.Catalog, nil, fmt.Sprintf(`{"notificationItems":[{"NotificationRequestItem":{"eventCode":%q,
+		f.deliver(nil, fmt.Sprintf(`{"notificationItems":[{"NotificationRequestItem":{"eventCode":%q,
 "pspReference":%q,"originalReference":"P","amount":{"value":%d},"reason":%q,
 "additionalData":{"shopperReference":"ada","hmacSignature":"c2lnbmVk"}}}]}`, code, reference, cents, reason), want)
 	}
@@ -85,36 +84,24 @@ func TestAdyenMessages(t *testing.T) {
 	}
 }
 
-func TestSvixIDsThroughTheUpgrade(t *testing.T) {
+func TestRedeliveryOfAnEventStoredWithoutItsSvixID(t *testing.T) {
 	f := newFixture(t)
 	f.app.Apply(strings.Replace(file, "view: {fields: {", "view: {fields: {type: string, ", 1) +
 		"  hook: {verify: standard, events: {viewed: view}}\n")
-	upgraded := f.options.Catalog
-	held := upgraded.WithActive(func(name string) uint32 {
-		if name == app.EntityKind {
-			return 4
-		}
-		kind, _ := upgraded.Kind(name)
-		return kind.Version
-	})
 	for _, user := range []string{"ada", ""} { // without a user, the id chooses the owner
 		for _, step := range []struct {
-			node *grains.Catalog
-			// Release 0.6.0 does not read svix-id, as if the header were absent.
+			// Release 0.6.0 did not read svix-id, as if the header were absent.
 			header, id, body, want string
 		}{
-			{held, "absent", "1", "a", "accepted:"},
-			{held, "svix-id", "1", "a", "duplicates:"},
-			{upgraded, "svix-id", "1", "a", "duplicates:"},
-			{held, "svix-id", "2", "b", "accepted:"},
-			{held, "absent", "2", "b", "duplicates:"},
-			{upgraded, "svix-id", "3", "c", "accepted:"},
-			{held, "svix-id", "3", "c", "duplicates:"},
-			{upgraded, "webhook-id", "3", "c", "duplicates:"},
-			{upgraded, "svix-id", "3", "changed", "duplicates:"},
-			{upgraded, "svix-id", "4", "c", "accepted:"},
+			{"absent", "1", "a", "accepted:"},
+			{"svix-id", "1", "a", "duplicates:"},
+			{"svix-id", "2", "b", "accepted:"},
+			{"svix-id", "3", "c", "accepted:"},
+			{"webhook-id", "3", "c", "duplicates:"},
+			{"svix-id", "3", "changed", "duplicates:"},
+			{"svix-id", "4", "c", "accepted:"},
 		} {
-			f.deliver(step.node, map[string]string{step.header: step.id}, item("viewed", step.body, user, ""), step.want)
+			f.deliver(map[string]string{step.header: step.id}, item("viewed", step.body, user, ""), step.want)
 		}
 	}
 	f.wantUser("ada", 0, 4)

@@ -20,7 +20,6 @@ import (
 	"github.com/granary-dev/granary/cluster/node"
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/internal/apps"
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
@@ -263,22 +262,5 @@ func TestSecretsAreHiddenAndGoWithTheirApp(t *testing.T) {
 	f.post("stripe", item("paid", "2", "ada", ""), 401, "set it with granary app secret a stripe")
 	if isStored() {
 		t.Error("the secret has outlived its app")
-	}
-}
-
-func TestSourcesWaitForTheUpgrade(t *testing.T) {
-	f := newFixture(t)
-	full := f.options.Catalog
-	older := full.WithActive(func(name string) uint32 {
-		if name == app.SourcesKind {
-			return 0
-		}
-		kind, _ := full.Kind(name)
-		return kind.Version
-	})
-	r := apps.New(older, f.router, shardcall.SystemClock{}).Registry
-	_, err := r.Apply(t.Context(), must(r.Parse(t.Context(), file, nil, registry.Anyone)), true, "")
-	if err == nil || answer.Of(err).Reason != answer.UpgradePending {
-		t.Errorf("got %v", err)
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 
-	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/apps/ordered"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
@@ -39,7 +38,7 @@ const queueing = 3e6
 // Counted returns the timers whose events count in the decisions on some feeds.
 func (s *Service) Counted(ctx context.Context, name string, feeds []ordered.Feed) (all []ordered.Timer, _ error) {
 	a, err := s.Apps.Load(ctx, name)
-	if err != nil || !capability.TimerMarks.ActiveIn(s.Grains.Catalog) {
+	if err != nil {
 		return nil, err
 	}
 	for _, t := range spec.Timers(a.Active.Spec) {

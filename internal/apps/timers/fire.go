@@ -11,7 +11,6 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/apps/entities"
 	"github.com/granary-dev/granary/internal/apps/eventlog"
 	"github.com/granary-dev/granary/internal/apps/ordered"
@@ -173,11 +172,8 @@ func (f *firing) readParents(ctx context.Context, due []dueTimer) error {
 // only once, but the input's id has the arrival of its parent, which may itself fire again.
 func (f *firing) event(d dueTimer, json string, imported bool) ordered.Event {
 	setCause := func(e *actors.Event) {
-		cause := &pb.TimerCause{Key: d.key, Id: d.Id}
-		if capability.TimerIDs.ActiveIn(f.Grains.Catalog) {
-			cause.MessageId = max(1, xxhash.Sum64(fmt.Append(nil, d.key, " ", d.name, " ", d.Deadline, " ", json)))
-			cause.Imported = imported
-		}
+		cause := &pb.TimerCause{Key: d.key, Id: d.Id, Imported: imported,
+			MessageId: max(1, xxhash.Sum64(fmt.Append(nil, d.key, " ", d.name, " ", d.Deadline, " ", json)))}
 		if e.Key == d.Record.Owner {
 			cause.Parent = &pb.RecordRef{Seq: d.Record.Seq, Arrived: d.Record.Arrived}
 		}

@@ -15,7 +15,6 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/structpb"
 
-	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/base/problem"
 	"github.com/granary-dev/granary/internal/broker/connector/push"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
@@ -86,9 +85,6 @@ func (q scriptedQueue) Paused(context.Context, string) (reason string, _ error) 
 }
 
 func (q scriptedQueue) Pause(_ context.Context, req *pb.NackRequest) error {
-	if q.paused.Load() == nil {
-		return &answer.Refusal{Reason: answer.UpgradePending}
-	}
 	q.paused.Store(req.Reason)
 	q.calls <- fmt.Sprint("pause", req.AckIds)
 	return nil
@@ -195,14 +191,13 @@ func batchOf(messages ...*pb.Message) *pb.PullResponse {
 	return &pb.PullResponse{Ordered: true, LeaseDuration: durationpb.New(time.Hour), Messages: messages}
 }
 
-func TestGoneWaitsForTheUpgradeAndThenPauses(t *testing.T) {
+func TestGonePauses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := scriptedQueue{batch: make(chan *pb.PullResponse, 1), calls: make(chan string, 9), paused: &atomic.Value{}}
 		q.batch <- batchOf(&pb.Message{AckId: 1, Key: "k"}, &pb.Message{AckId: 2, Key: "k", Data: []byte("gone")},
 			&pb.Message{AckId: 3, Key: "k"})
 		m := startPush(t, q, failOn("gone", push.Failure{Reason: "410", Gone: true}))
 		wantProblems(t, m, "webhook_paused")
-		q.paused.Store("")
 		for _, want := range []string{"release", "ack[1]", "pause[2 3]"} {
 			if got := <-q.calls; got != want {
 				t.Errorf("got %s, want %s", got, want)

@@ -275,14 +275,11 @@ func TestTombstonesDelayNothing(t *testing.T) {
 	r.wantOrder(2)
 }
 
-func TestFeederTakesOverAfterAnUpgrade(t *testing.T) {
+func TestFeederTakesOverALease(t *testing.T) {
 	t.Parallel()
 	r := newRecorder(t, "t")
 	r.subscribe(false, "t")
-	r.publish("t", event(0, 0))
-	must(0, r.broker.Feed(t.Context(), "t", "granary", testkit.Timeout))
-	r.wantOrder(1)
-	r.publish("t", event(1, 1), event(2, 2), event(3, 3))
+	r.publish("t", event(0, 0), event(1, 1), event(2, 2), event(3, 3))
 	must(r.broker.Pull(t.Context(), &pb.PullRequest{Subscription: "t", Consumer: "granary", MaxMessages: 1}))
 	r.run(nil)
 	r.wantOrder(4)

@@ -19,10 +19,8 @@ import (
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/apps"
-	"github.com/granary-dev/granary/internal/broker"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
-	"github.com/granary-dev/granary/internal/kinds/queue"
 	"github.com/granary-dev/granary/internal/testkit"
 	"github.com/granary-dev/granary/internal/testkit/testapp"
 	"github.com/granary-dev/granary/internal/testkit/testnode"
@@ -331,19 +329,4 @@ func TestEventsCountOnceAfterALongOutage(t *testing.T) {
 	f.app.Send("order", order("last", "ada", 4).Text)
 	f.wantUser("ada", 3, 4, 2, 1)
 	f.wantUser("bob", 1, 3)
-}
-
-func TestAppSubscriptionWaitsForTheUpgrade(t *testing.T) {
-	catalog := testapp.Catalog().WithActive(func(kind string) uint32 {
-		if queue.IsKind(kind) {
-			return 1
-		}
-		return 0
-	})
-	b := broker.New(catalog, nil, shardcall.SystemClock{})
-	b.Apps = apps.New(catalog, nil, shardcall.SystemClock{}).Ingest
-	_, err := b.CreateSubscription(t.Context(), &pb.CreateSubscriptionRequest{Subscription: toApp("t", "shop", "order")})
-	if err == nil || answer.Of(err).Reason != answer.UpgradePending {
-		t.Errorf("got %v, want %s", err, answer.UpgradePending)
-	}
 }

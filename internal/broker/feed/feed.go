@@ -107,7 +107,7 @@ func (s *Service) feeds(ctx context.Context) (map[string]feed, error) {
 	all := map[string]feed{}
 	pushed, err := s.Broker.Pushed(ctx)
 	for _, p := range pushed {
-		if name := s.Broker.WorkerName(p); name != p.Name {
+		if name := broker.WorkerName(p); name != p.Name {
 			all[name] = s.feedApp(broker.AppOf(p))
 			continue
 		}

@@ -88,7 +88,7 @@ func (w *topWatch) frame(ctx context.Context) (f *topFrame, moved []string, err 
 			return nil, moved, err
 		}
 		if status.Code(err) == codes.Unimplemented {
-			return nil, moved, err // the others are as old
+			return nil, moved, err // it is no Granary node
 		}
 		moved = append(moved, fmt.Sprintf("%s is not responding", address))
 		w.hangUp()

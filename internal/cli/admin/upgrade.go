@@ -19,8 +19,7 @@ func upgradeCommand(a *cli.App) *cobra.Command {
 		Long: `Keeps the active cluster version and kind versions until "granary upgrade finalize". Every node can then run
 the new binary and still return to the previous one. Features that need the new versions wait.
 
-Take a backup first, and hold before the last node is upgraded. Release 0.5.0 lacks this call: to upgrade from it, start
-the new binary with --hold-upgrade. With TLS it needs the admin role.
+Take a backup first, and hold before the last node is upgraded. With TLS it needs the admin role.
 
 JSON output: inactive.`,
 		Example: "  granary upgrade hold",

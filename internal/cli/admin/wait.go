@@ -14,7 +14,7 @@ import (
 const waitPoll = 500 * time.Millisecond
 
 // withReason appends what the operation on a node or shard waits for. The other id is 0. A failed call only leaves the
-// reason out, and so does a node of 0.7.0.
+// reason out.
 func withReason(ctx context.Context, c grpc.ClientConnInterface, text string, node, shard uint64) string {
 	plan, _ := granaryv1.NewClusterServiceClient(c).Plan(ctx, &granaryv1.PlanRequest{})
 	for _, op := range plan.GetPending() {

@@ -15,7 +15,7 @@ import (
 const shownCurrencies = 3
 
 func (p backtestPrinter) printMoney() error {
-	if p.AmountField == "" && p.ActiveVersion > 0 {
+	if p.AmountField == "" {
 		fmt.Fprintf(p.app.Out, "\nto see money, name its field in decide.%s.amount\n", p.Event)
 	}
 	names := map[string]string{"actual": "at the time", "active": fmt.Sprint("version ", p.ActiveVersion),

@@ -47,16 +47,8 @@ func (p backtestPrinter) print() error {
 	if p.Label != "" {
 		p.printSummary()
 	}
-	fmt.Fprintf(p.app.Out, "\"was\" is %s\n", p.baseline())
+	fmt.Fprintf(p.app.Out, "\"was\" is the count of the active version %d in the same backtest\n", p.ActiveVersion)
 	return cmp.Or(p.printCurves(), p.printChanges(), p.printMoney(), p.printOutcomes(), p.printRules(), p.printModels())
-}
-
-// A node of an earlier release does not test the active version.
-func (p backtestPrinter) baseline() string {
-	if p.ActiveVersion == 0 {
-		return "the count at the time"
-	}
-	return fmt.Sprintf("the count of the active version %d in the same backtest", p.ActiveVersion)
 }
 
 func (p backtestPrinter) countTitles() []string {
@@ -82,14 +74,6 @@ func (p backtestPrinter) printCurves() error {
 }
 
 func (p backtestPrinter) printChanges() error {
-	if p.ActiveVersion == 0 {
-		var all []*appv1.BacktestDifference
-		for _, c := range p.Changes {
-			all = append(all, &appv1.BacktestDifference{FromOutcome: c.ActualOutcome, ToOutcome: c.Outcome,
-				Events: c.Events, Examples: c.Examples})
-		}
-		return p.printDifferences("the file changes "+changedOutcomes(all), all)
-	}
 	err := p.printDifferences("the edit changes "+changedOutcomes(p.EditChanges), p.EditChanges)
 	if err != nil || len(p.OtherChanges) == 0 {
 		return err

@@ -2,22 +2,18 @@ package app
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc/codes"
 
 	"github.com/granary-dev/granary/internal/cli"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/table"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
-
-const useUpgradedNode = "repeat the command with an upgraded node as --target"
 
 // deletion is one run of app delete.
 type deletion struct {
@@ -103,16 +99,12 @@ func splitKey(args []string) []string {
 
 func (d *deletion) subject() string { return cli.Plain(d.Entity + " " + d.Key + " of " + d.App) }
 
-// call has its own method for a dry run, because an older node would ignore a field and delete the key.
 func (d *deletion) call(ctx context.Context, client appv1.AppServiceClient) (*appv1.DeleteEntityResponse, error) {
 	if !d.dryRun {
 		return client.DeleteEntity(ctx, &d.DeleteEntityRequest)
 	}
 	r, err := client.PreviewDeletion(ctx,
 		&appv1.PreviewDeletionRequest{App: d.App, Entity: d.Entity, Key: d.Key, WithOwners: d.WithOwners})
-	if f, ok := errors.AsType[*cli.Failure](err); ok && f.Code == cli.CodeName(codes.Unimplemented) {
-		return nil, cli.Fail(useUpgradedNode, "app delete: --dry-run needs a node of release 0.7.0 or later")
-	}
 	return r.GetDeletion(), err
 }
 
@@ -286,9 +278,6 @@ func (d *deletion) describeKept(r *appv1.DeleteEntityResponse) (text deletionTex
 	if r.Truncated {
 		text.addf("more events have the key than are shown")
 	}
-	if !r.Searched {
-		text.addf("other owners may keep more of its events, because this node is too old to search for them")
-	}
 	return text
 }
 
@@ -320,8 +309,6 @@ func (d *deletion) describeRemaining(all []*appv1.RemainingEvents) (text deletio
 func (d *deletion) checkComplete(r *appv1.DeleteEntityResponse) error {
 	next := "check each grain with granary grain history before you delete it, or let retention remove the events"
 	switch {
-	case d.WithOwners && !r.Searched:
-		return cli.Fail(useUpgradedNode, "app delete: --with-owners needs a node of release 0.7.0 or later")
 	case len(r.Remaining) == 0 && slices.ContainsFunc(r.RemainingKeys, (*appv1.RemainingKey).GetDependent):
 		return cli.Fail("if the key is a person, add --with-owners to delete them",
 			"app delete: some keys that contain %s %s", d.subject(), d.tense("remain", "would remain"))

@@ -70,13 +70,11 @@ func printRetraction(a *cli.App, event string, r *appv1.RetractEventsResponse) e
 	WarnOfIncompleteKeys(a, int(r.IncompleteKeys))
 	WarnOfActors(a, r.Actors, r.MoreActors)
 	view := map[string]any{"retracted": orEmpty(r.Retracted), "alreadyRetracted": orEmpty(r.AlreadyRetracted),
-		"unknown": orEmpty(r.Unknown), "incompleteKeys": r.IncompleteKeys}
-	events := max(int(r.Events), len(r.Retracted)) // an older node does not count them
-	view["events"] = events
+		"unknown": orEmpty(r.Unknown), "incompleteKeys": r.IncompleteKeys, "events": r.Events}
 	if len(r.Actors) > 0 {
 		view["actors"], view["moreActors"] = r.Actors, r.MoreActors
 	}
-	err := a.Result(view, RetractedText(events, len(r.AlreadyRetracted)))
+	err := a.Result(view, RetractedText(int(r.Events), len(r.AlreadyRetracted)))
 	if err != nil || len(r.Unknown) == 0 {
 		return err
 	}

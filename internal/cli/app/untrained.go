@@ -36,9 +36,6 @@ func failedRules(d *appv1.Decision) []string {
 
 // failures leaves out the events on which a rule waited for a training.
 func failures(r *appv1.RuleStats) *appv1.Hits {
-	if r.Untrained == nil { // from a node of an earlier release
-		return r.Failed
-	}
 	rest := proto.CloneOf(r.Failed)
 	rest.Count -= r.Untrained.Count
 	for i, l := range r.Untrained.Labels {

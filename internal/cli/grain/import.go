@@ -14,7 +14,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/cli"
 	"github.com/granary-dev/granary/internal/cli/datafile"
 	"github.com/granary-dev/granary/internal/dataset"
@@ -202,13 +201,13 @@ func (r *importRun) describe(ctx context.Context) error {
 	}
 	_, err = kinds.Describe(ctx, &granaryv1.DescribeRequest{Kind: importlog.Kind.Name})
 	if code := status.Code(err); code == codes.NotFound || code == codes.InvalidArgument {
-		return cli.Fail("upgrade every node, then run the command again",
+		return cli.Fail("add that kind to the nodes' binary",
 			"import: the cluster lacks the kind %s, which records imported rows", importlog.Kind.Name)
 	}
 	if r.options.IDWindow = kind.GetKind().GetIdWindow().AsDuration(); r.useSchema != nil {
 		return r.useSchema(kind)
 	}
-	return r.checkHistory(kind.GetKind())
+	return nil
 }
 
 func inputsOf(files []*importFile) (inputs []importer.File) {
@@ -258,10 +257,7 @@ func (r *importRun) send(ctx context.Context, files ...*importFile) error {
 		return cli.Fail(incomplete.Remedy, "%w", err)
 	}
 	f := conn.Failure("import", err)
-	switch {
-	case f.Reason == answer.UpgradePending:
-		f.Next = "run the command again after the upgrade; rows that were already imported are skipped"
-	case !cli.AccessDenied(err):
+	if !cli.AccessDenied(err) {
 		f.Next = "run the command again; rows that were already imported are skipped"
 	}
 	return f

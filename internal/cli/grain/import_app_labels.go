@@ -3,12 +3,8 @@ package grain
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 
-	"google.golang.org/grpc/codes"
-
-	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/base/excerpt"
 	"github.com/granary-dev/granary/internal/cli"
 	"github.com/granary-dev/granary/internal/dataset/importer"
@@ -36,10 +32,7 @@ func (r *appImport) matchLabels(ctx context.Context, app *appv1.App) error {
 			continue
 		}
 		matches, err := m.Match(ctx, m.Files[i])
-		if isUnsupported(err) {
-			f.Schema.Warn("the labels were not compared with the stored events, because the cluster is not upgraded yet")
-			continue
-		} else if err != nil {
+		if err != nil {
 			return err
 		}
 		for _, match := range matches {
@@ -59,11 +52,6 @@ func (f *appFile) givesPendingLabel(app *appv1.App) bool {
 		}
 	}
 	return false
-}
-
-func isUnsupported(err error) bool {
-	f, ok := errors.AsType[*cli.Failure](err)
-	return ok && (f.Code == cli.CodeName(codes.Unimplemented) || f.Reason == answer.UpgradePending)
 }
 
 // reportMatch warns of unmatched labels, or returns the refusal.

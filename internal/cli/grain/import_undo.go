@@ -107,7 +107,7 @@ func (u *importUndo) find(ctx context.Context, id string) (i importer.Import, _ 
 	}
 	if _, isApp := i.App(); isApp {
 		return i, cli.Fail("use granary app retract with the events' ids, or import the corrected file into a new app",
-			"import undo: %s cannot be undone, because it ran before every node was upgraded", id)
+			"import undo: %s cannot be undone, because it ran before release 0.5.0", id)
 	}
 	return i, cli.Fail("publish events that compensate for it, or restore a backup with granary restore --at",
 		"import undo: %s cannot be undone, because only apps can retract events, and %s is a kind", id, i.Kind)

@@ -8,7 +8,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/cli"
 	messagingv1 "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
@@ -147,21 +146,8 @@ JSON output: ` + subscriptionFields + ".",
 			}
 			req := &messagingv1.CreateSubscriptionRequest{Subscription: s, Start: start, Paused: push.paused}
 			r, err := messagingv1.NewSubscriptionServiceClient(t.For(cmd)).CreateSubscription(cmd.Context(), req)
-			if push.app.App != "" && err != nil && answer.FromStatus(err).Reason == answer.UnknownKind {
-				return errors.New("the node's release has no apps; upgrade every node first")
-			} else if err != nil {
+			if err != nil {
 				return err
-			}
-			if len(s.AllowedConsumers) > 0 && !r.GetRestricted() {
-				return errors.New("the subscription exists, but the node's release ignores --allow-consumer: " +
-					"any reader can consume it until every node is upgraded")
-			}
-			if s.Features && !r.GetFeatures() {
-				return errors.New("the subscription exists, but the node's release ignores --features: " +
-					"delete it, and create it again once every node is upgraded")
-			}
-			if s.MaxSilence != nil && !r.GetMaxSilenceApplies() {
-				return errors.New("the subscription exists, but --max-silence applies only once every node is upgraded")
 			}
 			for _, warning := range r.GetWarnings() {
 				fmt.Fprintln(a.Err, "warning:", cli.Plain(warning))

@@ -19,7 +19,7 @@ const comparedRows = 2000
 // comparison compares the rows of one type of event with a ranking's catalogue.
 type comparison struct {
 	first *part
-	// local needs the role read, but no upgraded node.
+	// local needs the role read.
 	local itemcheck.Checker
 	total appv1.CheckItemsResponse
 	// lost has the cause for each item that would leave the lists. The last row of a key decides.

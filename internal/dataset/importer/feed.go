@@ -6,7 +6,6 @@ import (
 	"errors"
 	"slices"
 
-	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -32,7 +31,7 @@ func reportFeeds(ctx context.Context, importID string, parts []*part, outcome er
 		}
 		req := &appv1.ReportFeedRequest{App: p.app.Name, Feed: feed}
 		_, err := callWithRetries(ctx, p.RetryFor, appv1.NewCatalogServiceClient(p.Conn).ReportFeed, req)
-		if err != nil && status.Code(err) != codes.Unimplemented {
+		if err != nil {
 			p.Warn(p.fileName() + " will be missing from the app's latest feeds: " + status.Convert(err).Message())
 		}
 	}

@@ -34,18 +34,18 @@ entities:
 decide: {sale: {entity: user, rules: [{name: risky, when: shop.frauds > 2, then: review}]}}
 `
 
-// olderNode drops the false labels of each request, as a node of an earlier release does.
-type olderNode struct{ grpc.ClientConnInterface }
+// droppingConn drops the false labels of each request, so that the importer sends them as events.
+type droppingConn struct{ grpc.ClientConnInterface }
 
-func (c olderNode) NewStream(ctx context.Context, d *grpc.StreamDesc, method string, options ...grpc.CallOption,
+func (c droppingConn) NewStream(ctx context.Context, d *grpc.StreamDesc, method string, options ...grpc.CallOption,
 ) (grpc.ClientStream, error) {
 	stream, err := c.ClientConnInterface.NewStream(ctx, d, method, options...)
-	return olderStream{stream}, err
+	return droppingStream{stream}, err
 }
 
-type olderStream struct{ grpc.ClientStream }
+type droppingStream struct{ grpc.ClientStream }
 
-func (s olderStream) SendMsg(m any) error {
+func (s droppingStream) SendMsg(m any) error {
 	if r, ok := m.(*appv1.StreamEventsRequest); ok {
 		r.Batch.FalseLabels = nil
 	}
@@ -118,7 +118,7 @@ func (f appFixture) follow(statement string, rows int) (texts []string) {
 func TestRowsThatHoldTheirLabelsActAsLabelEvents(t *testing.T) {
 	t.Parallel()
 	held, sent := startLabelled(t), startLabelled(t)
-	sent.conn = olderNode{sent.conn}
+	sent.conn = droppingConn{sent.conn}
 	compare := func(step string, do func(f appFixture) any) {
 		t.Helper()
 		if got, want := fmt.Sprint(do(held)), fmt.Sprint(do(sent)); got != want {

@@ -7,9 +7,6 @@ import (
 	"maps"
 	"slices"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"github.com/granary-dev/granary/internal/apps/itemcheck"
 	"github.com/granary-dev/granary/internal/base/excerpt"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -27,10 +24,7 @@ func checkShrinking(ctx context.Context, parts []*part, r *removal) error {
 		}
 		checked[p.event.Name] = true
 		err := checkCatalog(ctx, p, parts, r)
-		if status.Code(err) == codes.Unimplemented {
-			p.Warn(p.fileName() + " was not compared with the current items; until the cluster is upgraded, that needs " +
-				"the role read")
-		} else if err != nil {
+		if err != nil {
 			return err
 		}
 	}

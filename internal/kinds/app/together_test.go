@@ -14,7 +14,6 @@ import (
 	"github.com/granary-dev/granary/grains/user"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
-	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 	productv1 "github.com/granary-dev/granary/proto/granary/product/v1"
 	userv1 "github.com/granary-dev/granary/proto/granary/user/v1"
@@ -109,12 +108,6 @@ func TestTogetherWithRoles(t *testing.T) {
 	c.expect("item", "a", "[[ada b]]")
 }
 
-func TestTogetherNeedsAnUpgradedCluster(t *testing.T) {
-	if spec.Requires(newMemoryCluster(t).apply(pairedItems).Active.Spec).Release != "0.4.0" {
-		t.Error("version 1 of the entity kind would get the feature")
-	}
-}
-
 func TestTogetherIgnoresHolds(t *testing.T) {
 	var held aggregate.Builder
 	held.Add(1, aggregate.Sample{Kind: aggregate.Seen, Time: 1})
@@ -128,10 +121,7 @@ func TestTogetherIgnoresHolds(t *testing.T) {
 func TestOnlyDampedPairsLeaveOutACrawler(t *testing.T) {
 	c := newMemoryCluster(t)
 	both := "by: visitor}, damped: {together: view.item, by: visitor, damped: true}"
-	applied := c.apply(strings.Replace(pairedItems, "by: visitor}", both, 1))
-	if spec.Requires(applied.Active.Spec).Release != "0.5.0" {
-		t.Error("version 2 of the entity kind would get the feature")
-	}
+	c.apply(strings.Replace(pairedItems, "by: visitor}", both, 1))
 	for item := range 150 {
 		c.view("crawler", item, 1+item)
 	}

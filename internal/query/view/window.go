@@ -144,7 +144,7 @@ func (ws *windows) due(now int64, full bool) *window {
 	return nil
 }
 
-// closeOldest makes all later rows of the oldest window late. With mayLag, the watermark stays before an outlier.
+// closeOldest makes all later rows of the oldest window late. The watermark stays before an outlier.
 func (ws *windows) closeOldest() {
 	w := ws.open[0]
 	ws.open[0], ws.open = nil, ws.open[1:]

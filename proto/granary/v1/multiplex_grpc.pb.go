@@ -30,8 +30,8 @@ const (
 type MultiplexServiceClient interface {
 	// Multiplex runs calls concurrently and answers each once, in any order. Each call is authenticated with the
 	// stream's credential, authorized and rate limited as if it came alone. Begin with an empty request and wait for the
-	// first response, because older nodes end the stream with UNIMPLEMENTED. After the client closes its side, the
-	// stream ends when all calls are answered. If it breaks, the outcome of the unanswered calls is unknown.
+	// first response, which has max_calls. After the client closes its side, the stream ends when all calls are answered.
+	// If it breaks, the outcome of the unanswered calls is unknown.
 	Multiplex(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[MultiplexRequest, MultiplexResponse], error)
 }
 
@@ -64,8 +64,8 @@ type MultiplexService_MultiplexClient = grpc.BidiStreamingClient[MultiplexReques
 type MultiplexServiceServer interface {
 	// Multiplex runs calls concurrently and answers each once, in any order. Each call is authenticated with the
 	// stream's credential, authorized and rate limited as if it came alone. Begin with an empty request and wait for the
-	// first response, because older nodes end the stream with UNIMPLEMENTED. After the client closes its side, the
-	// stream ends when all calls are answered. If it breaks, the outcome of the unanswered calls is unknown.
+	// first response, which has max_calls. After the client closes its side, the stream ends when all calls are answered.
+	// If it breaks, the outcome of the unanswered calls is unknown.
 	Multiplex(grpc.BidiStreamingServer[MultiplexRequest, MultiplexResponse]) error
 	mustEmbedUnimplementedMultiplexServiceServer()
 }

@@ -22,7 +22,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/base/problem"
 	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/internal/broker"
@@ -160,7 +159,6 @@ type fakeTopics struct {
 	Topics
 	mu        sync.Mutex
 	id        uint64
-	upgrading bool
 	crashing  bool // after every write that stores a message
 	progress  func(int64) []broker.PartitionProgress
 	producers map[string]*brokerv1.Producer
@@ -208,9 +206,6 @@ func (f *fakeTopics) Advance(
 func (f *fakeTopics) write(t *pb.Topic, req *pb.PublishRequest, to *brokerv1.Producer) (_ uint64, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if to != nil && f.upgrading {
-		return 0, &answer.Refusal{Reason: answer.UpgradePending}
-	}
 	p := f.producer(t, req.Producer)
 	for _, m := range req.Messages {
 		if must(0, broker.CheckMessage(m)); m.Sequence > p.LastSequence {

@@ -10,7 +10,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -49,8 +48,6 @@ type Cluster struct {
 	options    []kgo.Opt
 	registry   *serde.Registry
 	stallAfter time.Duration
-	// unsaved holds a *brokerv1.Producer by producerKey, until the cluster can store checkpoints.
-	unsaved sync.Map
 }
 
 const (

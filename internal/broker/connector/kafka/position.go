@@ -14,9 +14,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"google.golang.org/protobuf/proto"
 
-	"github.com/granary-dev/granary/gateway/answer"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
@@ -86,19 +84,10 @@ func (r *reader) load(ctx context.Context, id int32) (*partition, error) {
 	return p, nil
 }
 
-type producerKey struct {
-	target uint64
-	name   string
-}
-
 func (r *reader) position(ctx context.Context, producer string) (*brokerv1.Producer, error) {
 	stored, err := r.topics.Position(ctx, r.target, producer)
 	if err != nil {
 		return nil, err
-	}
-	held, _ := r.unsaved.Load(producerKey{r.target.GetId(), producer})
-	if held, ok := held.(*brokerv1.Producer); ok && held.LastSequence >= stored.LastSequence {
-		return proto.CloneOf(held), nil
 	}
 	stored.Checkpoint = cmp.Or(stored.Checkpoint, &brokerv1.Checkpoint{LeaderEpoch: -1})
 	return stored, nil
@@ -117,41 +106,12 @@ func (r *reader) save(ctx context.Context, p *partition, next int64, messages []
 	return err
 }
 
-func upgradePending(err error) bool {
-	return err != nil && answer.Of(err).Reason == answer.UpgradePending
-}
-
-// advance stores only the messages during a rolling upgrade, as older nodes do, and keeps the checkpoint for later.
 func (r *reader) advance(ctx context.Context, req *pb.PublishRequest, to *brokerv1.Producer) error {
 	last, err := r.topics.Advance(ctx, r.target, req, to)
-	if upgradePending(err) && to.LastSequence>>offsetBits == 0 {
-		var res *pb.PublishResponse
-		if res, err = r.topics.PublishTo(ctx, r.target, req); err == nil && res.GetLastSequence() <= to.LastSequence {
-			r.unsaved.Store(producerKey{r.target.GetId(), req.Producer}, proto.CloneOf(to))
-		}
-		last = res.GetLastSequence()
-	}
 	if err == nil && last > to.LastSequence {
 		return errors.New("another node has stored later records; continuing after them")
 	}
 	return err
-}
-
-// saveCheckpoints stores those that a rolling upgrade has held back. A producer ignores one that is out of date.
-func (r *reader) saveCheckpoints(ctx context.Context) error {
-	for key, to := range r.unsaved.Range {
-		if key.(producerKey).target != r.target.GetId() {
-			continue
-		}
-		req := &pb.PublishRequest{Producer: key.(producerKey).name}
-		if _, err := r.topics.Advance(ctx, r.target, req, to.(*brokerv1.Producer)); upgradePending(err) {
-			return nil
-		} else if err != nil {
-			return err
-		}
-		r.unsaved.CompareAndDelete(key, to)
-	}
-	return nil
 }
 
 // fingerprint is stored in journals and must never change.

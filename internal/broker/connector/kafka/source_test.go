@@ -130,12 +130,9 @@ func TestReleasedPositionsContinue(t *testing.T) {
 			for producer, last := range c.positions {
 				f.topics.producers[producer] = &brokerv1.Producer{LastSequence: last}
 			}
-			f.topics.upgrading = true
 			f.run()
 			f.wantStored(old[30:])
 			l.rewrite(25, "b")
-			f.wantProblem("finish the rolling upgrade")
-			f.topics.change(func() { f.topics.upgrading = false })
 			f.wantProblem("was truncated; reading continues at offset 25")
 			f.wantStored(old[30:], []string{"b"})
 		})

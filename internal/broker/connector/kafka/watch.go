@@ -57,7 +57,7 @@ func (r *reader) watch(ctx context.Context) error {
 				return nil
 			})
 		}
-		if err := cmp.Or(inspections.Wait(), ctx.Err(), r.saveCheckpoints(ctx)); err != nil {
+		if err := cmp.Or(inspections.Wait(), ctx.Err()); err != nil {
 			return err
 		}
 		r.reportStalls(alarm, stalls)
@@ -124,8 +124,6 @@ func (r *reader) inspect(ctx context.Context, p *partition, b bounds) *stall {
 	switch {
 	case time.Since(p.since) < r.stallAfter:
 		return nil
-	case upgradePending(err):
-		return &stall{cause: "it was truncated", remedy: "finish the rolling upgrade, after which the source continues"}
 	case err != nil:
 		return &stall{cause: err.Error(), remedy: checkBrokers}
 	}

@@ -94,9 +94,6 @@ func (p *pusher) report(ctx context.Context) error {
 	for tick := time.Tick(time.Second); ; {
 		if p.sawGone.Swap(false) || mayBePaused {
 			reason, err := p.queue.Paused(ctx, name)
-			if reason == "" && p.holding.Load() > 0 {
-				reason = "a 410 response"
-			}
 			if reason != "" {
 				paused.Raise(fmt.Sprintf("webhook %s is paused after %s", name, reason),
 					fmt.Sprintf("restore the receiver and run granary subscription resume %s, or delete the subscription", name))

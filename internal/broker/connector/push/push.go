@@ -13,7 +13,6 @@ import (
 	"golang.org/x/sync/semaphore"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/base/retry"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
@@ -74,8 +73,7 @@ type pusher struct {
 	slots        *semaphore.Weighted // one per call of Deliver
 	pausedUntil  atomic.Pointer[time.Time]
 	health       *health
-	sawGone      atomic.Bool  // since the last report
-	holding      atomic.Int32 // parts whose pause is not journaled yet
+	sawGone      atomic.Bool // since the last report
 }
 
 // Run delivers messages until ctx ends or a call to the queue fails.
@@ -201,7 +199,9 @@ func (p *pusher) settle(ctx context.Context, batch *pb.PullResponse, part []*pb.
 
 func (p *pusher) fail(ctx context.Context, f Failure, nack *pb.NackRequest) error {
 	if f.Gone {
-		return p.pause(ctx, nack)
+		p.health.count("paused", 1)
+		defer p.sawGone.Store(true)
+		return p.queue.Pause(ctx, nack)
 	}
 	if f.RetryAfter > 0 {
 		nack.Delay = durationpb.New(min(f.RetryAfter, maxDelay))
@@ -209,20 +209,4 @@ func (p *pusher) fail(ctx context.Context, f Failure, nack *pb.NackRequest) erro
 	}
 	_, err := p.queue.Nack(ctx, nack)
 	return err
-}
-
-// pause keeps the lease until a rolling upgrade has finished, so that no attempt is counted then either.
-func (p *pusher) pause(ctx context.Context, req *pb.NackRequest) error {
-	p.health.count("paused", 1)
-	p.holding.Add(1)
-	defer p.holding.Add(-1)
-	for {
-		err := p.queue.Pause(ctx, req)
-		if p.sawGone.Store(true); err == nil || answer.Of(err).Reason != answer.UpgradePending {
-			return err
-		}
-		if !retry.Sleep(ctx, time.Second) {
-			return ctx.Err()
-		}
-	}
 }

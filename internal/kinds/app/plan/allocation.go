@@ -65,41 +65,6 @@ func WithAllocations(app *pb.App, s *appv1.Spec) *appv1.Spec {
 	return next
 }
 
-// NeedsAllocation reports whether a new spec would move more units between variants than its shares require, unless it
-// gets [WithAllocations]. The spec before it may be nil, and has no allocations.
-func NeedsAllocation(before, after *appv1.Spec) bool {
-	return slices.ContainsFunc(after.Rank, func(next *appv1.RankSpec) bool {
-		running := spec.Find(before.GetRank(), next.Name)
-		return running != nil && len(running.Variants) > 1 && len(next.Variants) > 1 && movesUnits(running, next)
-	})
-}
-
-// movesUnits reports whether a variant both loses and gains units.
-func movesUnits(running, next *appv1.RankSpec) bool {
-	for i, v := range next.Variants {
-		was := spec.Index(running.Variants, v.Name)
-		if was < 0 {
-			continue
-		}
-		oldStart, oldEnd := rangeOf(running, was)
-		start, end := rangeOf(next, i)
-		kept := min(end, oldEnd) - max(start, oldStart)
-		if kept < min(end-start, oldEnd-oldStart)-negligibleShare ||
-			allocationOf(running).Strata != allocationOf(next).Strata {
-			return true
-		}
-	}
-	return false
-}
-
-// rangeOf returns the positions of a variant's units in a ranking without an allocation.
-func rangeOf(r *appv1.RankSpec, variant int) (start, end float64) {
-	for i := range variant {
-		start += spec.ShareOf(r.Variants, i)
-	}
-	return start, start + spec.ShareOf(r.Variants, variant)
-}
-
 func hasSameUnits(a, b *appv1.Variant) bool { return a.Name == b.Name && a.Share == b.Share }
 
 // reallocate lets each variant keep the first of its units, and gives the others to the variants that grow.

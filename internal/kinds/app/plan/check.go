@@ -220,12 +220,3 @@ func (e *Event) CheckDecidable(text string, row Row) *FieldError {
 	}
 	return fault
 }
-
-// CheckPlain refuses a checked event with a value that version 1 of the entity kind may read differently.
-func (e *Event) CheckPlain(text string) *FieldError {
-	_, fault := e.read(nil, gjson.Parse(text), plainOnly)
-	if fault != nil {
-		fault.Reason += "; other forms are accepted once every node is upgraded"
-	}
-	return fault
-}

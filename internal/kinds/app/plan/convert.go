@@ -58,25 +58,6 @@ func convert(value *gjson.Result, to appv1.Type) any {
 	return nil
 }
 
-// isPlain reports whether a value has the JSON type and the form that every release accepts for a type.
-func isPlain(value gjson.Result, to appv1.Type) bool {
-	switch {
-	case to == appv1.Type_TYPE_STRING:
-		return value.Type == gjson.String
-	case to == appv1.Type_TYPE_INT:
-		return parseInt(scalarText(&value)) != nil
-	case to == appv1.Type_TYPE_DOUBLE:
-		return value.Type == gjson.Number
-	case to == appv1.Type_TYPE_BOOL:
-		return value.IsBool()
-	case value.Type == gjson.Number:
-		_, ok := unixSeconds(value.Raw)
-		return ok
-	}
-	_, ok := ParseTime(value.Str)
-	return ok
-}
-
 // scalarText gives equal numbers the same text, so that 11 and 11.0 are one key. It keeps every digit of a long id.
 func scalarText(value *gjson.Result) string {
 	switch {

@@ -3,7 +3,6 @@ package plan
 import (
 	"cmp"
 	"fmt"
-	"slices"
 
 	"github.com/cespare/xxhash/v2"
 	"google.golang.org/protobuf/proto"
@@ -41,14 +40,4 @@ func WithExperiments(app *pb.App, s *appv1.Spec) *appv1.Spec {
 		}
 	}
 	return next
-}
-
-// MixesExperiments reports whether a new spec would count changed lists in a running experiment, unless it gets
-// [WithExperiments]. The spec before it may be nil.
-func MixesExperiments(before, after *appv1.Spec) bool {
-	return slices.ContainsFunc(before.GetRank(), func(running *appv1.RankSpec) bool {
-		next := spec.Find(after.Rank, running.Name)
-		return next != nil && len(running.Variants) > 1 && experimentID(running) == experimentID(next) &&
-			len(RankEdits(before, after, running.Name)) > 0
-	})
 }

@@ -11,9 +11,9 @@ import (
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
-// WithLabelPaths returns a copy of a spec in which a label that reads other paths is a new label, and the names of such
-// labels. A label from before release 0.7.0 has no hash of its paths, and keeps its id until they change.
-func WithLabelPaths(app *pb.App, s *appv1.Spec) (_ *appv1.Spec, changed []string) {
+// WithLabelPaths returns a copy of a spec in which a label that reads other paths is a new label. A label from before
+// release 0.7.0 has no hash of its paths, and keeps its id until they change.
+func WithLabelPaths(app *pb.App, s *appv1.Spec) *appv1.Spec {
 	s = proto.CloneOf(s)
 	for _, l := range s.Labels {
 		paths := labelPaths(s, l)
@@ -26,12 +26,9 @@ func WithLabelPaths(app *pb.App, s *appv1.Spec) (_ *appv1.Spec, changed []string
 		if !isKnown && needsHash {
 			hash = max(1, uint32(xxhash.Sum64String(paths)))
 		}
-		if !isKnown && len(known) > 0 {
-			changed = append(changed, l.Name)
-		}
 		l.PathsHash = hash
 	}
-	return s, changed
+	return s
 }
 
 // pathHashes returns the hashes of an app's labels with a definition, by their paths.

@@ -130,9 +130,6 @@ func TestKeyBecomesARole(t *testing.T) {
 	if got := fmt.Sprint(r.Backfilled, r.Version.Owners[0].Entities); got != "[] [payer]" {
 		t.Errorf("got the backfill and the owners %s", got)
 	}
-	if spec.Requires(before.Version.Spec).Key != "" || spec.Requires(r.Version.Spec).Release != "0.4.0" {
-		t.Error("only the roles must wait for an upgrade")
-	}
 }
 
 func TestMistakesInNewKeys(t *testing.T) {

@@ -131,7 +131,7 @@ func Draft(s *appv1.Spec) (*App, error) {
 
 // DraftIn is [Draft] for a further version of an app, whose entities continue their generations.
 func DraftIn(app *pb.App, s *appv1.Spec) (*App, error) {
-	s, _ = WithLabelPaths(app, s)
+	s = WithLabelPaths(app, s)
 	s = WithExperiments(app, WithLineage(app, s))
 	version := Resolve(&pb.App{}, WithGenerations(app, s), 1).Version
 	version.Salt = app.Active.GetSalt()

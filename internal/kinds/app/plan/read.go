@@ -82,8 +82,6 @@ const (
 	lenient strictness = iota
 	// strict refuses it, and a member that appears twice.
 	strict
-	// plainOnly also refuses the forms for which [isPlain] is false.
-	plainOnly
 )
 
 // Read reads a stored event, which an earlier version may have checked. A value that does not convert is absent.
@@ -196,7 +194,7 @@ func (r *reader) scalar(name string, to appv1.Type, original *gjson.Result) (any
 		return nil, nil
 	}
 	converted := convert(&value, to)
-	if converted == nil || r.mode == plainOnly && !isPlain(*original, to) {
+	if converted == nil {
 		return nil, Misfit(name, wanted[to], value)
 	}
 	isNewTime := to == appv1.Type_TYPE_TIME && r.mode != lenient

@@ -78,7 +78,7 @@ func TestChangeRecordIsReadWithPaths(t *testing.T) {
 	}
 }
 
-func TestOtherSpellingsWaitForTheUpgrade(t *testing.T) {
+func TestOtherSpellings(t *testing.T) {
 	e := compileSource(t).Event("e")
 	for plain, others := range map[string][]string{
 		`{"at":"2026-03-01T11:00:00.25Z"}`: {`{"at":1772362800250}`, `{"at":"1772362800250"}`, `{"at":1772362800250000}`,
@@ -89,15 +89,9 @@ func TestOtherSpellingsWaitForTheUpgrade(t *testing.T) {
 		`{"ok":true}`:                     {`{"ok":"TRUE"}`, `{"ok":1}`, `{"ok":"yes"}`},
 	} {
 		want, _ := e.Check(plain, now)
-		if fault := e.CheckPlain(plain); fault != nil {
-			t.Errorf("%s: %v", plain, fault)
-		}
 		for _, text := range others {
 			if got, fault := e.Check(text, now); fault != nil || !reflect.DeepEqual(got, want) {
 				t.Errorf("%s: got %v, %v; want %v", text, got, fault, want)
-			}
-			if e.CheckPlain(text) == nil {
-				t.Errorf("%s is accepted although an older node may read it differently", text)
 			}
 		}
 	}

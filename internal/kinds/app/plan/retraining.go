@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
-	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
@@ -78,15 +77,6 @@ func ColumnsOf(models []*pb.Model) (ids []uint32) {
 	}
 	slices.Sort(ids)
 	return slices.Compact(ids)
-}
-
-// InputIDs returns the id of each input of a learnt model. An id depends on the input's definition, not on its name.
-func InputIDs(s *appv1.Spec, m *appv1.ModelSpec) (ids []uint32) {
-	hashes := columnHashes(s, spec.Find(s.Events, spec.Find(s.Labels, m.Label).Event))
-	for _, name := range m.Inputs {
-		ids = append(ids, uint32(hashes[name]))
-	}
-	return ids
 }
 
 // HasColumns reports whether the event has a column for each id.

@@ -124,9 +124,6 @@ func TestExperimentsAcrossVersions(t *testing.T) {
 	if continues(&pb.App{Active: second, Revision: 3}, original, first) {
 		t.Error("a reverted edit resumes an ended experiment")
 	}
-	if !plan.MixesExperiments(original, edited) || plan.MixesExperiments(original, original) {
-		t.Error("during an upgrade, only the edit must mix lists")
-	}
 }
 
 func rankerOf(t *testing.T, s *appv1.Spec) *plan.Ranker {

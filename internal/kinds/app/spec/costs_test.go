@@ -18,9 +18,9 @@ derive: {eur: value * 2, high: value > 5}
 
 func TestCosts(t *testing.T) {
 	for decision, want := range map[string]string{
-		"pay: {amount: value}": "0 0 0 false",
-		"pay: {amount: eur}":   "0 0 0 true",
-		"pay: {amount: value, costs: {fee: 15, margin: 0.3, review: 2}}": "15 0.3 2 true",
+		"pay: {amount: value}": "0 0 0",
+		"pay: {amount: eur}":   "0 0 0",
+		"pay: {amount: value, costs: {fee: 15, margin: 0.3, review: 2}}": "15 0.3 2",
 		"pay: {amount: high}":                             "high is not a number",
 		"refund: {amount: eur}":                           "unknown field",
 		"pay: {costs: {margin: 0.3}}":                     "needs the amount",
@@ -34,7 +34,7 @@ func TestCosts(t *testing.T) {
 		got := fmt.Sprint(err)
 		if err == nil {
 			c := s.Decide[0].Costs
-			got = fmt.Sprint(c.GetFee(), c.GetMargin(), c.GetReview(), spec.Requires(s).Release == "0.7.0")
+			got = fmt.Sprint(c.GetFee(), c.GetMargin(), c.GetReview())
 		}
 		if !strings.Contains(got, want) {
 			t.Errorf("%s: got %s, want %s", decision, got, want)

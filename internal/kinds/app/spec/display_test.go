@@ -10,10 +10,10 @@ import (
 
 func TestAmountAndShow(t *testing.T) {
 	for options, want := range map[string]string{
-		"":                                  "cents [] false",
-		"amount: rate":                      "rate [] true",
-		"show: [type, card.spend, high]":    "cents [type card.spend high] true",
-		"show: type":                        "cents [type] true",
+		"":                                  "cents []",
+		"amount: rate":                      "rate []",
+		"show: [type, card.spend, high]":    "cents [type card.spend high]",
+		"show: type":                        "cents [type]",
 		"amount: type":                      "the amount needs int or double",
 		"amount: card.spend":                `unknown field of payment "card.spend"`,
 		"show: [card.spent]":                `did you mean "card.spend"`,
@@ -24,7 +24,7 @@ func TestAmountAndShow(t *testing.T) {
 		s, _, err := parse(spend + "derive: {high: cents > 5}\ndecide: {payment: {" + options + "}}")
 		got := fmt.Sprint(err)
 		if err == nil {
-			got = fmt.Sprint(spec.AmountField(s, s.Events[0]), " ", s.Decide[0].Show, " ", spec.Requires(s).Key != "")
+			got = fmt.Sprint(spec.AmountField(s, s.Events[0]), " ", s.Decide[0].Show)
 		}
 		if !strings.Contains(got, want) {
 			t.Errorf("%s: got %s, want %s", options, got, want)

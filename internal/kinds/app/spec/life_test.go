@@ -43,8 +43,7 @@ func TestLifeKeysHaveTypes(t *testing.T) {
 			t.Fatalf("%s: %v", feature, err)
 		}
 		f := s.Entities[0].Features[0]
-		if spec.TypeName(f.Type) != want || "{"+spec.Describe(f)+"}" != feature ||
-			spec.Requires(s).Release != "0.6.0" {
+		if spec.TypeName(f.Type) != want || "{"+spec.Describe(f)+"}" != feature {
 			t.Errorf("%s: got %s of type %v, want %s", feature, spec.Describe(f), f.Type, want)
 		}
 	}

@@ -185,14 +185,6 @@ func (p *parser) keysOfRequest(r *appv1.RankSpec, n *yaml.Node) string {
 	return name
 }
 
-// KeysOf returns the names of the fields, members and features from which a ranking takes keys.
-func KeysOf(r *appv1.RankSpec) (names []string) {
-	for _, s := range slices.Concat(Exclusions(r), r.Sources) {
-		names = append(names, cmp.Or(s.Seeds, s.Name))
-	}
-	return names
-}
-
 // quotas reads at_most.
 func (p *parser) quotas(r *appv1.RankSpec, n *yaml.Node) {
 	var known []string

@@ -66,22 +66,3 @@ func TestOnlyTheSubjectIsDelisted(t *testing.T) {
 		}
 	}
 }
-
-func TestShopKeysWaitForAnUpgrade(t *testing.T) {
-	released := strings.Replace(catalogApp, ", replaces: true", "", 1)
-	for _, edits := range [][]string{
-		{},
-		{"catalog: {", "catalog: {replaces: true, "},
-		{"count: catalog", "distinct: catalog.tags"},
-		{"count: catalog", "together: catalog.item, by: shelf, damped: true"},
-		{"request", "{current: item.stock}"},
-		{"request", "request, at_most: {item.stock: 1}"},
-		{"request", "request, score: {a: source.score, b: item.stock}, shares: {b: 0.1}"},
-		{"rank:", "labels: {sold: {of: home, by: catalog.item, amount: catalog.stock}}\nrank:"},
-	} {
-		s, err := spec.Parse(strings.NewReplacer(edits...).Replace(released))
-		if err != nil || (spec.Requires(s).Release == "0.5.0") != (len(edits) > 0) {
-			t.Errorf("%q has the wrong gate, or the error %v", edits, err)
-		}
-	}
-}

@@ -67,15 +67,6 @@ func TestSources(t *testing.T) {
 	}
 }
 
-func TestSourceKeysWaitForTheUpgrade(t *testing.T) {
-	for key, want := range map[string]bool{"verify: stripe": false, "verify: {header: A}": true, "where: body.a": true} {
-		s, err := spec.Parse(withSource("{events: pay, " + key + "}"))
-		if err != nil || (spec.Requires(s).Release == "0.7.0") != want {
-			t.Errorf("%s: want %v, got the error %v", key, want, err)
-		}
-	}
-}
-
 func TestSourceIdentifiesAmounts(t *testing.T) {
 	const file = `app: a
 edition: 2

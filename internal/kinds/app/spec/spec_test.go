@@ -95,7 +95,7 @@ func describeKeys(s *appv1.Spec, directive string) (out string) {
 		stops := slices.DeleteFunc([]string{"approve", "review", "decline", "deny"}, goesOn)
 		out += fmt.Sprintf("stops: %v, holdout: %v\n", stops, d.Holdout)
 	}
-	return out + fmt.Sprintf("new keys: %v\n", spec.Requires(s).Key != "")
+	return out
 }
 
 func TestKeys(t *testing.T) {

@@ -2122,7 +2122,7 @@ type DeleteEntityResponse struct {
 	Dependents []string `protobuf:"bytes,5,rep,name=dependents,proto3" json:"dependents,omitempty"`
 	// The grains that with_owners has deleted, as KIND/KEY.
 	Owners []string `protobuf:"bytes,6,rep,name=owners,proto3" json:"owners,omitempty"`
-	// All of the app's history was searched. A node before release 0.7.0 does not search, and ignores with_owners.
+	// All of the app's history was searched.
 	Searched bool `protobuf:"varint,7,opt,name=searched,proto3" json:"searched,omitempty"`
 	// There are more events than remaining or mentions counts.
 	Truncated bool `protobuf:"varint,8,opt,name=truncated,proto3" json:"truncated,omitempty"`

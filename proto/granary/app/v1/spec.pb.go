@@ -9,7 +9,6 @@ package appv1
 import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
-	descriptorpb "google.golang.org/protobuf/types/descriptorpb"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
@@ -209,71 +208,6 @@ func (Aggregate) EnumDescriptor() ([]byte, []int) {
 	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{1}
 }
 
-// Addition annotates each field and enum value of Spec. A node ignores what it does not know, so a cluster refuses a
-// file that uses an addition until all nodes run its release.
-type Addition struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// The first release that has it, such as "0.7.0".
-	Release string `protobuf:"bytes,1,opt,name=release,proto3" json:"release,omitempty"`
-	// What a file calls it, if that differs from its name.
-	Key string `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
-	// Setting the field is safe on earlier releases.
-	Ignorable     bool `protobuf:"varint,3,opt,name=ignorable,proto3" json:"ignorable,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *Addition) Reset() {
-	*x = Addition{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[0]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Addition) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Addition) ProtoMessage() {}
-
-func (x *Addition) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[0]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Addition.ProtoReflect.Descriptor instead.
-func (*Addition) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{0}
-}
-
-func (x *Addition) GetRelease() string {
-	if x != nil {
-		return x.Release
-	}
-	return ""
-}
-
-func (x *Addition) GetKey() string {
-	if x != nil {
-		return x.Key
-	}
-	return ""
-}
-
-func (x *Addition) GetIgnorable() bool {
-	if x != nil {
-		return x.Ignorable
-	}
-	return false
-}
-
 // Spec is an app file after it has been checked. Lists keep the order of the file.
 type Spec struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -295,11 +229,11 @@ type Spec struct {
 	Edition uint32 `protobuf:"varint,8,opt,name=edition,proto3" json:"edition,omitempty"`
 	// The named lists.
 	Lists []*ListSpec `protobuf:"bytes,9,rep,name=lists,proto3" json:"lists,omitempty"`
-	// Whether an expression needs more than standard CEL, which is all that older releases run.
+	// Whether an expression needs more than standard CEL.
 	Extended bool `protobuf:"varint,10,opt,name=extended,proto3" json:"extended,omitempty"`
 	// The types of events that ask for a list.
 	Rank []*RankSpec `protobuf:"bytes,11,rep,name=rank,proto3" json:"rank,omitempty"`
-	// Whether an expression calls fold, which releases before 0.6.0 lack.
+	// Whether an expression calls fold.
 	Folds bool `protobuf:"varint,15,opt,name=folds,proto3" json:"folds,omitempty"`
 	// The senders of webhooks.
 	Sources []*SourceSpec `protobuf:"bytes,12,rep,name=sources,proto3" json:"sources,omitempty"`
@@ -313,7 +247,7 @@ type Spec struct {
 
 func (x *Spec) Reset() {
 	*x = Spec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[1]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[0]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -325,7 +259,7 @@ func (x *Spec) String() string {
 func (*Spec) ProtoMessage() {}
 
 func (x *Spec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[1]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[0]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -338,7 +272,7 @@ func (x *Spec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Spec.ProtoReflect.Descriptor instead.
 func (*Spec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{1}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{0}
 }
 
 func (x *Spec) GetApp() string {
@@ -461,7 +395,7 @@ type EndpointSpec struct {
 
 func (x *EndpointSpec) Reset() {
 	*x = EndpointSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[2]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[1]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -473,7 +407,7 @@ func (x *EndpointSpec) String() string {
 func (*EndpointSpec) ProtoMessage() {}
 
 func (x *EndpointSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[2]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[1]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -486,7 +420,7 @@ func (x *EndpointSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndpointSpec.ProtoReflect.Descriptor instead.
 func (*EndpointSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{2}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{1}
 }
 
 func (x *EndpointSpec) GetName() string {
@@ -533,7 +467,7 @@ type ActorSpec struct {
 
 func (x *ActorSpec) Reset() {
 	*x = ActorSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[3]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -545,7 +479,7 @@ func (x *ActorSpec) String() string {
 func (*ActorSpec) ProtoMessage() {}
 
 func (x *ActorSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[3]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -558,7 +492,7 @@ func (x *ActorSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActorSpec.ProtoReflect.Descriptor instead.
 func (*ActorSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{3}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *ActorSpec) GetName() string {
@@ -623,7 +557,7 @@ type ActorEvent struct {
 
 func (x *ActorEvent) Reset() {
 	*x = ActorEvent{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[4]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -635,7 +569,7 @@ func (x *ActorEvent) String() string {
 func (*ActorEvent) ProtoMessage() {}
 
 func (x *ActorEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[4]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -648,7 +582,7 @@ func (x *ActorEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActorEvent.ProtoReflect.Descriptor instead.
 func (*ActorEvent) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{4}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *ActorEvent) GetName() string {
@@ -678,7 +612,7 @@ type StateMember struct {
 
 func (x *StateMember) Reset() {
 	*x = StateMember{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[5]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -690,7 +624,7 @@ func (x *StateMember) String() string {
 func (*StateMember) ProtoMessage() {}
 
 func (x *StateMember) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[5]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -703,7 +637,7 @@ func (x *StateMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateMember.ProtoReflect.Descriptor instead.
 func (*StateMember) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{5}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *StateMember) GetName() string {
@@ -737,7 +671,7 @@ type ActorMethod struct {
 
 func (x *ActorMethod) Reset() {
 	*x = ActorMethod{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[6]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -749,7 +683,7 @@ func (x *ActorMethod) String() string {
 func (*ActorMethod) ProtoMessage() {}
 
 func (x *ActorMethod) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[6]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -762,7 +696,7 @@ func (x *ActorMethod) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActorMethod.ProtoReflect.Descriptor instead.
 func (*ActorMethod) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{6}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ActorMethod) GetName() string {
@@ -818,7 +752,7 @@ type SourceSpec struct {
 
 func (x *SourceSpec) Reset() {
 	*x = SourceSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[7]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -830,7 +764,7 @@ func (x *SourceSpec) String() string {
 func (*SourceSpec) ProtoMessage() {}
 
 func (x *SourceSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[7]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -843,7 +777,7 @@ func (x *SourceSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceSpec.ProtoReflect.Descriptor instead.
 func (*SourceSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{7}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *SourceSpec) GetName() string {
@@ -925,7 +859,7 @@ type HmacScheme struct {
 
 func (x *HmacScheme) Reset() {
 	*x = HmacScheme{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[8]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -937,7 +871,7 @@ func (x *HmacScheme) String() string {
 func (*HmacScheme) ProtoMessage() {}
 
 func (x *HmacScheme) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[8]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -950,7 +884,7 @@ func (x *HmacScheme) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HmacScheme.ProtoReflect.Descriptor instead.
 func (*HmacScheme) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{8}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *HmacScheme) GetHeader() string {
@@ -1015,7 +949,7 @@ type Locator struct {
 
 func (x *Locator) Reset() {
 	*x = Locator{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[9]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1027,7 +961,7 @@ func (x *Locator) String() string {
 func (*Locator) ProtoMessage() {}
 
 func (x *Locator) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[9]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1040,7 +974,7 @@ func (x *Locator) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Locator.ProtoReflect.Descriptor instead.
 func (*Locator) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{9}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Locator) GetPaths() []string {
@@ -1070,7 +1004,7 @@ type SourceRoute struct {
 
 func (x *SourceRoute) Reset() {
 	*x = SourceRoute{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[10]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1082,7 +1016,7 @@ func (x *SourceRoute) String() string {
 func (*SourceRoute) ProtoMessage() {}
 
 func (x *SourceRoute) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[10]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1095,7 +1029,7 @@ func (x *SourceRoute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceRoute.ProtoReflect.Descriptor instead.
 func (*SourceRoute) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{10}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *SourceRoute) GetName() string {
@@ -1138,7 +1072,7 @@ type Field struct {
 
 func (x *Field) Reset() {
 	*x = Field{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[11]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1150,7 +1084,7 @@ func (x *Field) String() string {
 func (*Field) ProtoMessage() {}
 
 func (x *Field) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[11]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1163,7 +1097,7 @@ func (x *Field) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Field.ProtoReflect.Descriptor instead.
 func (*Field) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{11}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Field) GetName() string {
@@ -1257,7 +1191,7 @@ type EventSpec struct {
 
 func (x *EventSpec) Reset() {
 	*x = EventSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[12]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1269,7 +1203,7 @@ func (x *EventSpec) String() string {
 func (*EventSpec) ProtoMessage() {}
 
 func (x *EventSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[12]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1282,7 +1216,7 @@ func (x *EventSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventSpec.ProtoReflect.Descriptor instead.
 func (*EventSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{12}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *EventSpec) GetName() string {
@@ -1393,7 +1327,7 @@ type AliasSpec struct {
 
 func (x *AliasSpec) Reset() {
 	*x = AliasSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[13]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1405,7 +1339,7 @@ func (x *AliasSpec) String() string {
 func (*AliasSpec) ProtoMessage() {}
 
 func (x *AliasSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[13]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1418,7 +1352,7 @@ func (x *AliasSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AliasSpec.ProtoReflect.Descriptor instead.
 func (*AliasSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{13}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *AliasSpec) GetOf() string {
@@ -1466,7 +1400,7 @@ type TimerSpec struct {
 
 func (x *TimerSpec) Reset() {
 	*x = TimerSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[14]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1478,7 +1412,7 @@ func (x *TimerSpec) String() string {
 func (*TimerSpec) ProtoMessage() {}
 
 func (x *TimerSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[14]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1491,7 +1425,7 @@ func (x *TimerSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimerSpec.ProtoReflect.Descriptor instead.
 func (*TimerSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{14}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *TimerSpec) GetWaitMicros() int64 {
@@ -1535,7 +1469,7 @@ type EventFilter struct {
 
 func (x *EventFilter) Reset() {
 	*x = EventFilter{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[15]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1547,7 +1481,7 @@ func (x *EventFilter) String() string {
 func (*EventFilter) ProtoMessage() {}
 
 func (x *EventFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[15]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1560,7 +1494,7 @@ func (x *EventFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventFilter.ProtoReflect.Descriptor instead.
 func (*EventFilter) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{15}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *EventFilter) GetEvent() string {
@@ -1608,7 +1542,7 @@ type EntitySpec struct {
 
 func (x *EntitySpec) Reset() {
 	*x = EntitySpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[16]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1620,7 +1554,7 @@ func (x *EntitySpec) String() string {
 func (*EntitySpec) ProtoMessage() {}
 
 func (x *EntitySpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[16]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1633,7 +1567,7 @@ func (x *EntitySpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EntitySpec.ProtoReflect.Descriptor instead.
 func (*EntitySpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{16}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *EntitySpec) GetName() string {
@@ -1767,7 +1701,7 @@ type Feature struct {
 
 func (x *Feature) Reset() {
 	*x = Feature{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[17]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1779,7 +1713,7 @@ func (x *Feature) String() string {
 func (*Feature) ProtoMessage() {}
 
 func (x *Feature) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[17]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1792,7 +1726,7 @@ func (x *Feature) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Feature.ProtoReflect.Descriptor instead.
 func (*Feature) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{17}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Feature) GetName() string {
@@ -1992,7 +1926,7 @@ type Derived struct {
 
 func (x *Derived) Reset() {
 	*x = Derived{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[18]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2004,7 +1938,7 @@ func (x *Derived) String() string {
 func (*Derived) ProtoMessage() {}
 
 func (x *Derived) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[18]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2017,7 +1951,7 @@ func (x *Derived) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Derived.ProtoReflect.Descriptor instead.
 func (*Derived) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{18}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Derived) GetName() string {
@@ -2068,7 +2002,7 @@ type LabelSpec struct {
 
 func (x *LabelSpec) Reset() {
 	*x = LabelSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[19]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2080,7 +2014,7 @@ func (x *LabelSpec) String() string {
 func (*LabelSpec) ProtoMessage() {}
 
 func (x *LabelSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[19]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2093,7 +2027,7 @@ func (x *LabelSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LabelSpec.ProtoReflect.Descriptor instead.
 func (*LabelSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{19}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *LabelSpec) GetName() string {
@@ -2180,7 +2114,7 @@ type LabelSource struct {
 
 func (x *LabelSource) Reset() {
 	*x = LabelSource{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[20]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2192,7 +2126,7 @@ func (x *LabelSource) String() string {
 func (*LabelSource) ProtoMessage() {}
 
 func (x *LabelSource) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[20]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2205,7 +2139,7 @@ func (x *LabelSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LabelSource.ProtoReflect.Descriptor instead.
 func (*LabelSource) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{20}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *LabelSource) GetEvent() string {
@@ -2277,7 +2211,7 @@ type ModelSpec struct {
 
 func (x *ModelSpec) Reset() {
 	*x = ModelSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[21]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2289,7 +2223,7 @@ func (x *ModelSpec) String() string {
 func (*ModelSpec) ProtoMessage() {}
 
 func (x *ModelSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[21]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2302,7 +2236,7 @@ func (x *ModelSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelSpec.ProtoReflect.Descriptor instead.
 func (*ModelSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{21}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ModelSpec) GetName() string {
@@ -2399,7 +2333,7 @@ type DecideSpec struct {
 
 func (x *DecideSpec) Reset() {
 	*x = DecideSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[22]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2411,7 +2345,7 @@ func (x *DecideSpec) String() string {
 func (*DecideSpec) ProtoMessage() {}
 
 func (x *DecideSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[22]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2424,7 +2358,7 @@ func (x *DecideSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DecideSpec.ProtoReflect.Descriptor instead.
 func (*DecideSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{22}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *DecideSpec) GetName() string {
@@ -2519,7 +2453,7 @@ type Costs struct {
 
 func (x *Costs) Reset() {
 	*x = Costs{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[23]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2531,7 +2465,7 @@ func (x *Costs) String() string {
 func (*Costs) ProtoMessage() {}
 
 func (x *Costs) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[23]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2544,7 +2478,7 @@ func (x *Costs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Costs.ProtoReflect.Descriptor instead.
 func (*Costs) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{23}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Costs) GetFee() float64 {
@@ -2587,7 +2521,7 @@ type RuleSpec struct {
 
 func (x *RuleSpec) Reset() {
 	*x = RuleSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[24]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2599,7 +2533,7 @@ func (x *RuleSpec) String() string {
 func (*RuleSpec) ProtoMessage() {}
 
 func (x *RuleSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[24]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2612,7 +2546,7 @@ func (x *RuleSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleSpec.ProtoReflect.Descriptor instead.
 func (*RuleSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{24}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RuleSpec) GetName() string {
@@ -2670,7 +2604,7 @@ type Value struct {
 
 func (x *Value) Reset() {
 	*x = Value{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[25]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2682,7 +2616,7 @@ func (x *Value) String() string {
 func (*Value) ProtoMessage() {}
 
 func (x *Value) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[25]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2695,7 +2629,7 @@ func (x *Value) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Value.ProtoReflect.Descriptor instead.
 func (*Value) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{25}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Value) GetKind() isValue_Kind {
@@ -2816,7 +2750,7 @@ type ValueList struct {
 
 func (x *ValueList) Reset() {
 	*x = ValueList{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[26]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2828,7 +2762,7 @@ func (x *ValueList) String() string {
 func (*ValueList) ProtoMessage() {}
 
 func (x *ValueList) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[26]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2841,7 +2775,7 @@ func (x *ValueList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ValueList.ProtoReflect.Descriptor instead.
 func (*ValueList) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{26}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ValueList) GetValues() []*Value {
@@ -2868,7 +2802,7 @@ type FeatureRow struct {
 
 func (x *FeatureRow) Reset() {
 	*x = FeatureRow{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[27]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2880,7 +2814,7 @@ func (x *FeatureRow) String() string {
 func (*FeatureRow) ProtoMessage() {}
 
 func (x *FeatureRow) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[27]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2893,7 +2827,7 @@ func (x *FeatureRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FeatureRow.ProtoReflect.Descriptor instead.
 func (*FeatureRow) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{27}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *FeatureRow) GetValues() []*Value {
@@ -2937,7 +2871,7 @@ type Role struct {
 
 func (x *Role) Reset() {
 	*x = Role{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[28]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2949,7 +2883,7 @@ func (x *Role) String() string {
 func (*Role) ProtoMessage() {}
 
 func (x *Role) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[28]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2962,7 +2896,7 @@ func (x *Role) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Role.ProtoReflect.Descriptor instead.
 func (*Role) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{28}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Role) GetName() string {
@@ -2996,7 +2930,7 @@ type ListSpec struct {
 
 func (x *ListSpec) Reset() {
 	*x = ListSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[29]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3008,7 +2942,7 @@ func (x *ListSpec) String() string {
 func (*ListSpec) ProtoMessage() {}
 
 func (x *ListSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[29]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3021,7 +2955,7 @@ func (x *ListSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSpec.ProtoReflect.Descriptor instead.
 func (*ListSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{29}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ListSpec) GetName() string {
@@ -3093,7 +3027,7 @@ type RankSpec struct {
 
 func (x *RankSpec) Reset() {
 	*x = RankSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[30]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3105,7 +3039,7 @@ func (x *RankSpec) String() string {
 func (*RankSpec) ProtoMessage() {}
 
 func (x *RankSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[30]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3118,7 +3052,7 @@ func (x *RankSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RankSpec.ProtoReflect.Descriptor instead.
 func (*RankSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{30}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *RankSpec) GetName() string {
@@ -3252,7 +3186,7 @@ type RevenueSpec struct {
 
 func (x *RevenueSpec) Reset() {
 	*x = RevenueSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[31]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3264,7 +3198,7 @@ func (x *RevenueSpec) String() string {
 func (*RevenueSpec) ProtoMessage() {}
 
 func (x *RevenueSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[31]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3277,7 +3211,7 @@ func (x *RevenueSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevenueSpec.ProtoReflect.Descriptor instead.
 func (*RevenueSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{31}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *RevenueSpec) GetOrderEvent() string {
@@ -3330,7 +3264,7 @@ type Allocation struct {
 
 func (x *Allocation) Reset() {
 	*x = Allocation{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[32]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3342,7 +3276,7 @@ func (x *Allocation) String() string {
 func (*Allocation) ProtoMessage() {}
 
 func (x *Allocation) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[32]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3355,7 +3289,7 @@ func (x *Allocation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Allocation.ProtoReflect.Descriptor instead.
 func (*Allocation) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{32}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Allocation) GetStrata() uint32 {
@@ -3392,7 +3326,7 @@ type RankQuota struct {
 
 func (x *RankQuota) Reset() {
 	*x = RankQuota{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[33]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3404,7 +3338,7 @@ func (x *RankQuota) String() string {
 func (*RankQuota) ProtoMessage() {}
 
 func (x *RankQuota) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[33]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3417,7 +3351,7 @@ func (x *RankQuota) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RankQuota.ProtoReflect.Descriptor instead.
 func (*RankQuota) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{33}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *RankQuota) GetName() string {
@@ -3453,7 +3387,7 @@ type RankSource struct {
 
 func (x *RankSource) Reset() {
 	*x = RankSource{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[34]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3465,7 +3399,7 @@ func (x *RankSource) String() string {
 func (*RankSource) ProtoMessage() {}
 
 func (x *RankSource) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[34]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3478,7 +3412,7 @@ func (x *RankSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RankSource.ProtoReflect.Descriptor instead.
 func (*RankSource) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{34}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *RankSource) GetName() string {
@@ -3531,7 +3465,7 @@ type Variant struct {
 
 func (x *Variant) Reset() {
 	*x = Variant{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[35]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3543,7 +3477,7 @@ func (x *Variant) String() string {
 func (*Variant) ProtoMessage() {}
 
 func (x *Variant) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[35]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3556,7 +3490,7 @@ func (x *Variant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Variant.ProtoReflect.Descriptor instead.
 func (*Variant) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{35}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Variant) GetName() string {
@@ -3580,425 +3514,221 @@ func (x *Variant) GetShare() float64 {
 	return 0
 }
 
-var file_granary_app_v1_spec_proto_extTypes = []protoimpl.ExtensionInfo{
-	{
-		ExtendedType:  (*descriptorpb.FieldOptions)(nil),
-		ExtensionType: (*Addition)(nil),
-		Field:         78419,
-		Name:          "granary.app.v1.added",
-		Tag:           "bytes,78419,opt,name=added",
-		Filename:      "granary/app/v1/spec.proto",
-	},
-	{
-		ExtendedType:  (*descriptorpb.EnumValueOptions)(nil),
-		ExtensionType: (*Addition)(nil),
-		Field:         78419,
-		Name:          "granary.app.v1.value_added",
-		Tag:           "bytes,78419,opt,name=value_added",
-		Filename:      "granary/app/v1/spec.proto",
-	},
-}
-
-// Extension fields to descriptorpb.FieldOptions.
-var (
-	// When the field was added.
-	//
-	// optional granary.app.v1.Addition added = 78419;
-	E_Added = &file_granary_app_v1_spec_proto_extTypes[0]
-)
-
-// Extension fields to descriptorpb.EnumValueOptions.
-var (
-	// When the value was added.
-	//
-	// optional granary.app.v1.Addition value_added = 78419;
-	E_ValueAdded = &file_granary_app_v1_spec_proto_extTypes[1]
-)
-
 var File_granary_app_v1_spec_proto protoreflect.FileDescriptor
 
 const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"\n" +
-	"\x19granary/app/v1/spec.proto\x12\x0egranary.app.v1\x1a google/protobuf/descriptor.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"T\n" +
-	"\bAddition\x12\x18\n" +
-	"\arelease\x18\x01 \x01(\tR\arelease\x12\x10\n" +
-	"\x03key\x18\x02 \x01(\tR\x03key\x12\x1c\n" +
-	"\tignorable\x18\x03 \x01(\bR\tignorable\"\x92\a\n" +
-	"\x04Spec\x12\x1d\n" +
-	"\x03app\x18\x01 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\x03app\x12>\n" +
-	"\x06events\x18\x02 \x03(\v2\x19.granary.app.v1.EventSpecB\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\x06events\x12C\n" +
-	"\bentities\x18\x03 \x03(\v2\x1a.granary.app.v1.EntitySpecB\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\bentities\x12F\n" +
-	"\aderived\x18\x04 \x03(\v2\x17.granary.app.v1.DerivedB\x13\x9a\xa5&\x0f\n" +
-	"\x050.3.0\x12\x06deriveR\aderived\x12>\n" +
-	"\x06labels\x18\x05 \x03(\v2\x19.granary.app.v1.LabelSpecB\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\x06labels\x12>\n" +
-	"\x06models\x18\x06 \x03(\v2\x19.granary.app.v1.ModelSpecB\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\x06models\x12?\n" +
-	"\x06decide\x18\a \x03(\v2\x1a.granary.app.v1.DecideSpecB\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\x06decide\x12'\n" +
-	"\aedition\x18\b \x01(\rB\r\x9a\xa5&\t\n" +
-	"\x050.4.0\x18\x01R\aedition\x12;\n" +
-	"\x05lists\x18\t \x03(\v2\x18.granary.app.v1.ListSpecB\v\x9a\xa5&\a\n" +
-	"\x050.4.0R\x05lists\x12G\n" +
+	"\x19granary/app/v1/spec.proto\x12\x0egranary.app.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9f\x05\n" +
+	"\x04Spec\x12\x10\n" +
+	"\x03app\x18\x01 \x01(\tR\x03app\x121\n" +
+	"\x06events\x18\x02 \x03(\v2\x19.granary.app.v1.EventSpecR\x06events\x126\n" +
+	"\bentities\x18\x03 \x03(\v2\x1a.granary.app.v1.EntitySpecR\bentities\x121\n" +
+	"\aderived\x18\x04 \x03(\v2\x17.granary.app.v1.DerivedR\aderived\x121\n" +
+	"\x06labels\x18\x05 \x03(\v2\x19.granary.app.v1.LabelSpecR\x06labels\x121\n" +
+	"\x06models\x18\x06 \x03(\v2\x19.granary.app.v1.ModelSpecR\x06models\x122\n" +
+	"\x06decide\x18\a \x03(\v2\x1a.granary.app.v1.DecideSpecR\x06decide\x12\x18\n" +
+	"\aedition\x18\b \x01(\rR\aedition\x12.\n" +
+	"\x05lists\x18\t \x03(\v2\x18.granary.app.v1.ListSpecR\x05lists\x12\x1a\n" +
 	"\bextended\x18\n" +
-	" \x01(\bB+\x9a\xa5&'\n" +
-	"\x050.4.0\x12\x1ea function beyond standard CELR\bextended\x129\n" +
-	"\x04rank\x18\v \x03(\v2\x18.granary.app.v1.RankSpecB\v\x9a\xa5&\a\n" +
-	"\x050.4.0R\x04rank\x12'\n" +
-	"\x05folds\x18\x0f \x01(\bB\x11\x9a\xa5&\r\n" +
-	"\x050.6.0\x12\x04foldR\x05folds\x12A\n" +
-	"\asources\x18\f \x03(\v2\x1a.granary.app.v1.SourceSpecB\v\x9a\xa5&\a\n" +
-	"\x050.6.0R\asources\x12>\n" +
-	"\x06actors\x18\x10 \x03(\v2\x19.granary.app.v1.ActorSpecB\v\x9a\xa5&\a\n" +
-	"\x050.8.0R\x06actors\x12G\n" +
-	"\tendpoints\x18\x11 \x03(\v2\x1c.granary.app.v1.EndpointSpecB\v\x9a\xa5&\a\n" +
-	"\x050.8.0R\tendpoints\"\x8b\x01\n" +
-	"\fEndpointSpec\x12\x1f\n" +
-	"\x04name\x18\x01 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.8.0R\x04name\x12\x1d\n" +
-	"\x03url\x18\x02 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.8.0R\x03url\x12;\n" +
-	"\x0etimeout_micros\x18\x03 \x01(\x03B\x14\x9a\xa5&\x10\n" +
-	"\x050.8.0\x12\atimeoutR\rtimeoutMicros\"\xe8\x02\n" +
-	"\tActorSpec\x12\x1f\n" +
-	"\x04name\x18\x01 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.8.0R\x04name\x12\x1f\n" +
-	"\x04file\x18\x02 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.8.0R\x04file\x12#\n" +
-	"\x06script\x18\x03 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.8.0R\x06script\x12>\n" +
-	"\x05state\x18\x04 \x03(\v2\x1b.granary.app.v1.StateMemberB\v\x9a\xa5&\a\n" +
-	"\x050.8.0R\x05state\x12/\n" +
+	" \x01(\bR\bextended\x12,\n" +
+	"\x04rank\x18\v \x03(\v2\x18.granary.app.v1.RankSpecR\x04rank\x12\x14\n" +
+	"\x05folds\x18\x0f \x01(\bR\x05folds\x124\n" +
+	"\asources\x18\f \x03(\v2\x1a.granary.app.v1.SourceSpecR\asources\x121\n" +
+	"\x06actors\x18\x10 \x03(\v2\x19.granary.app.v1.ActorSpecR\x06actors\x12:\n" +
+	"\tendpoints\x18\x11 \x03(\v2\x1c.granary.app.v1.EndpointSpecR\tendpoints\"[\n" +
+	"\fEndpointSpec\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
+	"\x03url\x18\x02 \x01(\tR\x03url\x12%\n" +
+	"\x0etimeout_micros\x18\x03 \x01(\x03R\rtimeoutMicros\"\x88\x02\n" +
+	"\tActorSpec\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x04file\x18\x02 \x01(\tR\x04file\x12\x16\n" +
+	"\x06script\x18\x03 \x01(\tR\x06script\x121\n" +
+	"\x05state\x18\x04 \x03(\v2\x1b.granary.app.v1.StateMemberR\x05state\x12\x1d\n" +
 	"\n" +
-	"ttl_micros\x18\x05 \x01(\x03B\x10\x9a\xa5&\f\n" +
-	"\x050.8.0\x12\x03ttlR\tttlMicros\x12B\n" +
-	"\amethods\x18\x06 \x03(\v2\x1b.granary.app.v1.ActorMethodB\v\x9a\xa5&\a\n" +
-	"\x050.8.0R\amethods\x12?\n" +
-	"\x06events\x18\a \x03(\v2\x1a.granary.app.v1.ActorEventB\v\x9a\xa5&\a\n" +
-	"\x050.8.0R\x06events\"W\n" +
+	"ttl_micros\x18\x05 \x01(\x03R\tttlMicros\x125\n" +
+	"\amethods\x18\x06 \x03(\v2\x1b.granary.app.v1.ActorMethodR\amethods\x122\n" +
+	"\x06events\x18\a \x03(\v2\x1a.granary.app.v1.ActorEventR\x06events\"=\n" +
 	"\n" +
-	"ActorEvent\x12\x1f\n" +
-	"\x04name\x18\x01 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.8.0R\x04name\x12(\n" +
-	"\tkey_field\x18\x02 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.8.0R\bkeyField\"O\n" +
-	"\vStateMember\x12\x1f\n" +
-	"\x04name\x18\x01 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.8.0R\x04name\x12\x1f\n" +
-	"\x04json\x18\x02 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.8.0R\x04json\"\xa1\x01\n" +
-	"\vActorMethod\x12\x1f\n" +
-	"\x04name\x18\x01 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.8.0R\x04name\x12'\n" +
-	"\brequired\x18\x02 \x03(\tB\v\x9a\xa5&\a\n" +
-	"\x050.8.0R\brequired\x12'\n" +
-	"\boptional\x18\x03 \x03(\tB\v\x9a\xa5&\a\n" +
-	"\x050.8.0R\boptional\x12\x1f\n" +
-	"\x04open\x18\x04 \x01(\bB\v\x9a\xa5&\a\n" +
-	"\x050.8.0R\x04open\"\x96\x03\n" +
+	"ActorEvent\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
+	"\tkey_field\x18\x02 \x01(\tR\bkeyField\"5\n" +
+	"\vStateMember\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x04json\x18\x02 \x01(\tR\x04json\"m\n" +
+	"\vActorMethod\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
+	"\brequired\x18\x02 \x03(\tR\brequired\x12\x1a\n" +
+	"\boptional\x18\x03 \x03(\tR\boptional\x12\x12\n" +
+	"\x04open\x18\x04 \x01(\bR\x04open\"\x99\x02\n" +
 	"\n" +
-	"SourceSpec\x12\x1f\n" +
-	"\x04name\x18\x01 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.6.0R\x04name\x12#\n" +
-	"\x06verify\x18\x02 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.6.0R\x06verify\x12\x1f\n" +
-	"\x04each\x18\x03 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.6.0R\x04each\x124\n" +
-	"\x02by\x18\x04 \x01(\v2\x17.granary.app.v1.LocatorB\v\x9a\xa5&\a\n" +
-	"\x050.6.0R\x02by\x124\n" +
-	"\x02id\x18\x05 \x01(\v2\x17.granary.app.v1.LocatorB\v\x9a\xa5&\a\n" +
-	"\x050.6.0R\x02id\x12@\n" +
-	"\x06routes\x18\x06 \x03(\v2\x1b.granary.app.v1.SourceRouteB\v\x9a\xa5&\a\n" +
-	"\x050.6.0R\x06routes\x12!\n" +
-	"\x05where\x18\a \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.7.0R\x05where\x12P\n" +
-	"\x04hmac\x18\b \x01(\v2\x1a.granary.app.v1.HmacSchemeB \x9a\xa5&\x1c\n" +
-	"\x050.7.0\x12\x13verify with an HMACR\x04hmac\"\xc8\x02\n" +
+	"SourceSpec\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
+	"\x06verify\x18\x02 \x01(\tR\x06verify\x12\x12\n" +
+	"\x04each\x18\x03 \x01(\tR\x04each\x12'\n" +
+	"\x02by\x18\x04 \x01(\v2\x17.granary.app.v1.LocatorR\x02by\x12'\n" +
+	"\x02id\x18\x05 \x01(\v2\x17.granary.app.v1.LocatorR\x02id\x123\n" +
+	"\x06routes\x18\x06 \x03(\v2\x1b.granary.app.v1.SourceRouteR\x06routes\x12\x14\n" +
+	"\x05where\x18\a \x01(\tR\x05where\x12.\n" +
+	"\x04hmac\x18\b \x01(\v2\x1a.granary.app.v1.HmacSchemeR\x04hmac\"\xed\x01\n" +
 	"\n" +
-	"HmacScheme\x12#\n" +
-	"\x06header\x18\x01 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.7.0R\x06header\x12#\n" +
-	"\x06prefix\x18\x02 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.7.0R\x06prefix\x12'\n" +
-	"\bencoding\x18\x03 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.7.0R\bencoding\x12!\n" +
-	"\x05signs\x18\x04 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.7.0R\x05signs\x126\n" +
-	"\x10timestamp_header\x18\x05 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.7.0R\x0ftimestampHeader\x126\n" +
-	"\x10timestamp_prefix\x18\x06 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.7.0R\x0ftimestampPrefix\x124\n" +
-	"\x0fsecret_encoding\x18\a \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.7.0R\x0esecretEncoding\"Q\n" +
-	"\aLocator\x12!\n" +
-	"\x05paths\x18\x01 \x03(\tB\v\x9a\xa5&\a\n" +
-	"\x050.6.0R\x05paths\x12#\n" +
-	"\x06header\x18\x02 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.6.0R\x06header\"S\n" +
-	"\vSourceRoute\x12\x1f\n" +
-	"\x04name\x18\x01 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.6.0R\x04name\x12#\n" +
-	"\x06events\x18\x02 \x03(\tB\v\x9a\xa5&\a\n" +
-	"\x050.6.0R\x06events\"\x82\x03\n" +
-	"\x05Field\x12\x1f\n" +
-	"\x04name\x18\x01 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\x04name\x125\n" +
-	"\x04type\x18\x02 \x01(\x0e2\x14.granary.app.v1.TypeB\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\x04type\x12\x1f\n" +
-	"\x04from\x18\x03 \x03(\tB\v\x9a\xa5&\a\n" +
-	"\x050.4.0R\x04from\x12'\n" +
-	"\brequired\x18\x04 \x01(\bB\v\x9a\xa5&\a\n" +
-	"\x050.4.0R\brequired\x12!\n" +
-	"\x05value\x18\x05 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.4.0R\x05value\x12C\n" +
-	"\aelement\x18\x06 \x01(\x0e2\x14.granary.app.v1.TypeB\x13\x9a\xa5&\x0f\n" +
-	"\x050.4.0\x12\x06a listR\aelement\x12D\n" +
-	"\amembers\x18\a \x03(\v2\x15.granary.app.v1.FieldB\x13\x9a\xa5&\x0f\n" +
-	"\x050.4.0\x12\x06a listR\amembers\x12)\n" +
-	"\x06origin\x18\b \x01(\x06B\x11\x9a\xa5&\r\n" +
-	"\x050.7.0\x12\x04eachR\x06origin\"\xdf\x04\n" +
-	"\tEventSpec\x12\x1f\n" +
-	"\x04name\x18\x01 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\x04name\x12:\n" +
-	"\x06fields\x18\x02 \x03(\v2\x15.granary.app.v1.FieldB\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\x06fields\x12\x1b\n" +
-	"\x02id\x18\x03 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\x02id\x12\x1f\n" +
-	"\x04time\x18\x04 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\x04time\x12!\n" +
-	"\x05owner\x18\x05 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\x05owner\x12'\n" +
-	"\bimplicit\x18\x06 \x01(\bB\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\bimplicit\x12,\n" +
-	"\bshown_by\x18\a \x01(\tB\x11\x9a\xa5&\r\n" +
-	"\x050.4.0\x12\x04rankR\ashownBy\x129\n" +
-	"\x0estore_declared\x18\b \x01(\bB\x12\x9a\xa5&\x0e\n" +
-	"\x050.5.0\x12\x05storeR\rstoreDeclared\x12'\n" +
-	"\breplaces\x18\t \x01(\bB\v\x9a\xa5&\a\n" +
-	"\x050.5.0R\breplaces\x12*\n" +
+	"HmacScheme\x12\x16\n" +
+	"\x06header\x18\x01 \x01(\tR\x06header\x12\x16\n" +
+	"\x06prefix\x18\x02 \x01(\tR\x06prefix\x12\x1a\n" +
+	"\bencoding\x18\x03 \x01(\tR\bencoding\x12\x14\n" +
+	"\x05signs\x18\x04 \x01(\tR\x05signs\x12)\n" +
+	"\x10timestamp_header\x18\x05 \x01(\tR\x0ftimestampHeader\x12)\n" +
+	"\x10timestamp_prefix\x18\x06 \x01(\tR\x0ftimestampPrefix\x12'\n" +
+	"\x0fsecret_encoding\x18\a \x01(\tR\x0esecretEncoding\"7\n" +
+	"\aLocator\x12\x14\n" +
+	"\x05paths\x18\x01 \x03(\tR\x05paths\x12\x16\n" +
+	"\x06header\x18\x02 \x01(\tR\x06header\"9\n" +
+	"\vSourceRoute\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
+	"\x06events\x18\x02 \x03(\tR\x06events\"\x84\x02\n" +
+	"\x05Field\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12(\n" +
+	"\x04type\x18\x02 \x01(\x0e2\x14.granary.app.v1.TypeR\x04type\x12\x12\n" +
+	"\x04from\x18\x03 \x03(\tR\x04from\x12\x1a\n" +
+	"\brequired\x18\x04 \x01(\bR\brequired\x12\x14\n" +
+	"\x05value\x18\x05 \x01(\tR\x05value\x12.\n" +
+	"\aelement\x18\x06 \x01(\x0e2\x14.granary.app.v1.TypeR\aelement\x12/\n" +
+	"\amembers\x18\a \x03(\v2\x15.granary.app.v1.FieldR\amembers\x12\x16\n" +
+	"\x06origin\x18\b \x01(\x06R\x06origin\"\x94\x03\n" +
+	"\tEventSpec\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12-\n" +
+	"\x06fields\x18\x02 \x03(\v2\x15.granary.app.v1.FieldR\x06fields\x12\x0e\n" +
+	"\x02id\x18\x03 \x01(\tR\x02id\x12\x12\n" +
+	"\x04time\x18\x04 \x01(\tR\x04time\x12\x14\n" +
+	"\x05owner\x18\x05 \x01(\tR\x05owner\x12\x1a\n" +
+	"\bimplicit\x18\x06 \x01(\bR\bimplicit\x12\x19\n" +
+	"\bshown_by\x18\a \x01(\tR\ashownBy\x12%\n" +
+	"\x0estore_declared\x18\b \x01(\bR\rstoreDeclared\x12\x1a\n" +
+	"\breplaces\x18\t \x01(\bR\breplaces\x12\x16\n" +
 	"\x06parent\x18\n" +
-	" \x01(\tB\x12\x9a\xa5&\x0e\n" +
-	"\x050.7.0\x12\x05afterR\x06parent\x12\x1f\n" +
-	"\x04each\x18\v \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.7.0R\x04each\x12C\n" +
-	"\x05timer\x18\f \x01(\v2\x19.granary.app.v1.TimerSpecB\x12\x9a\xa5&\x0e\n" +
-	"\x050.7.0\x12\x05afterR\x05timer\x12G\n" +
-	"\aaliases\x18\r \x03(\v2\x19.granary.app.v1.AliasSpecB\x12\x9a\xa5&\x0e\n" +
-	"\x050.7.0\x12\x05aliasR\aaliases\"\x8b\x01\n" +
-	"\tAliasSpec\x12\x1b\n" +
-	"\x02of\x18\x01 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.7.0R\x02of\x12\x1b\n" +
-	"\x02id\x18\x02 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.7.0R\x02id\x12!\n" +
-	"\x05field\x18\x03 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.7.0R\x05field\x12!\n" +
-	"\x05where\x18\x04 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.7.0R\x05where\"\xbd\x01\n" +
-	"\tTimerSpec\x12,\n" +
-	"\vwait_micros\x18\x01 \x01(\x03B\v\x9a\xa5&\a\n" +
-	"\x050.7.0R\n" +
-	"waitMicros\x12\x1d\n" +
-	"\x03per\x18\x02 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.7.0R\x03per\x12@\n" +
-	"\x06unless\x18\x03 \x03(\v2\x1b.granary.app.v1.EventFilterB\v\x9a\xa5&\a\n" +
-	"\x050.7.0R\x06unless\x12!\n" +
-	"\x05where\x18\x04 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.7.0R\x05where\"S\n" +
-	"\vEventFilter\x12!\n" +
-	"\x05event\x18\x01 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.7.0R\x05event\x12!\n" +
-	"\x05where\x18\x02 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.7.0R\x05where\"\x8b\x04\n" +
+	" \x01(\tR\x06parent\x12\x12\n" +
+	"\x04each\x18\v \x01(\tR\x04each\x12/\n" +
+	"\x05timer\x18\f \x01(\v2\x19.granary.app.v1.TimerSpecR\x05timer\x123\n" +
+	"\aaliases\x18\r \x03(\v2\x19.granary.app.v1.AliasSpecR\aaliases\"W\n" +
+	"\tAliasSpec\x12\x0e\n" +
+	"\x02of\x18\x01 \x01(\tR\x02of\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\tR\x02id\x12\x14\n" +
+	"\x05field\x18\x03 \x01(\tR\x05field\x12\x14\n" +
+	"\x05where\x18\x04 \x01(\tR\x05where\"\x89\x01\n" +
+	"\tTimerSpec\x12\x1f\n" +
+	"\vwait_micros\x18\x01 \x01(\x03R\n" +
+	"waitMicros\x12\x10\n" +
+	"\x03per\x18\x02 \x01(\tR\x03per\x123\n" +
+	"\x06unless\x18\x03 \x03(\v2\x1b.granary.app.v1.EventFilterR\x06unless\x12\x14\n" +
+	"\x05where\x18\x04 \x01(\tR\x05where\"9\n" +
+	"\vEventFilter\x12\x14\n" +
+	"\x05event\x18\x01 \x01(\tR\x05event\x12\x14\n" +
+	"\x05where\x18\x02 \x01(\tR\x05where\"\xfa\x02\n" +
 	"\n" +
-	"EntitySpec\x12\x1f\n" +
-	"\x04name\x18\x01 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\x04name\x124\n" +
-	"\x03key\x18\x02 \x03(\v2\x15.granary.app.v1.FieldB\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\x03key\x12*\n" +
+	"EntitySpec\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12'\n" +
+	"\x03key\x18\x02 \x03(\v2\x15.granary.app.v1.FieldR\x03key\x12\x1d\n" +
 	"\n" +
-	"ttl_micros\x18\x03 \x01(\x03B\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\tttlMicros\x12.\n" +
-	"\fstale_micros\x18\x04 \x01(\x03B\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\vstaleMicros\x12@\n" +
-	"\bfeatures\x18\x05 \x03(\v2\x17.granary.app.v1.FeatureB\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\bfeatures\x127\n" +
-	"\x05roles\x18\x06 \x03(\v2\x14.granary.app.v1.RoleB\v\x9a\xa5&\a\n" +
-	"\x050.4.0R\x05roles\x12:\n" +
+	"ttl_micros\x18\x03 \x01(\x03R\tttlMicros\x12!\n" +
+	"\fstale_micros\x18\x04 \x01(\x03R\vstaleMicros\x123\n" +
+	"\bfeatures\x18\x05 \x03(\v2\x17.granary.app.v1.FeatureR\bfeatures\x12*\n" +
+	"\x05roles\x18\x06 \x03(\v2\x14.granary.app.v1.RoleR\x05roles\x12\x1e\n" +
 	"\n" +
-	"generation\x18\a \x01(\rB\x1a\x9a\xa5&\x16\n" +
-	"\x050.4.0\x12\ra changed keyR\n" +
-	"generation\x12(\n" +
-	"\tstored_as\x18\b \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.6.0R\bstoredAs\x12(\n" +
-	"\tlisted_as\x18\t \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.6.0R\blistedAs\x12?\n" +
+	"generation\x18\a \x01(\rR\n" +
+	"generation\x12\x1b\n" +
+	"\tstored_as\x18\b \x01(\tR\bstoredAs\x12\x1b\n" +
+	"\tlisted_as\x18\t \x01(\tR\blistedAs\x122\n" +
 	"\x06former\x18\n" +
-	" \x03(\v2\x1a.granary.app.v1.EntitySpecB\v\x9a\xa5&\a\n" +
-	"\x050.6.0R\x06former\"\xb7\t\n" +
-	"\aFeature\x12\x1f\n" +
-	"\x04name\x18\x01 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\x04name\x12D\n" +
-	"\taggregate\x18\x02 \x01(\x0e2\x19.granary.app.v1.AggregateB\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\taggregate\x12!\n" +
-	"\x05event\x18\x03 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\x05event\x128\n" +
-	"\x05field\x18\x04 \x01(\v2\x15.granary.app.v1.FieldB\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\x05field\x120\n" +
-	"\rwindow_micros\x18\x05 \x01(\x03B\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\fwindowMicros\x12!\n" +
-	"\x05where\x18\x06 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\x05where\x12\x19\n" +
-	"\x01q\x18\a \x01(\x01B\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\x01q\x12\x19\n" +
-	"\x01n\x18\b \x01(\rB\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\x01n\x125\n" +
-	"\x04type\x18\t \x01(\x0e2\x14.granary.app.v1.TypeB\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\x04type\x12!\n" +
+	" \x03(\v2\x1a.granary.app.v1.EntitySpecR\x06former\"\xe4\x05\n" +
+	"\aFeature\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x127\n" +
+	"\taggregate\x18\x02 \x01(\x0e2\x19.granary.app.v1.AggregateR\taggregate\x12\x14\n" +
+	"\x05event\x18\x03 \x01(\tR\x05event\x12+\n" +
+	"\x05field\x18\x04 \x01(\v2\x15.granary.app.v1.FieldR\x05field\x12#\n" +
+	"\rwindow_micros\x18\x05 \x01(\x03R\fwindowMicros\x12\x14\n" +
+	"\x05where\x18\x06 \x01(\tR\x05where\x12\f\n" +
+	"\x01q\x18\a \x01(\x01R\x01q\x12\f\n" +
+	"\x01n\x18\b \x01(\rR\x01n\x12(\n" +
+	"\x04type\x18\t \x01(\x0e2\x14.granary.app.v1.TypeR\x04type\x12\x14\n" +
 	"\x05label\x18\n" +
-	" \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\x05label\x12#\n" +
-	"\x04role\x18\v \x01(\tB\x0f\x9a\xa5&\v\n" +
-	"\x050.4.0\x12\x02asR\x04role\x120\n" +
-	"\boutcomes\x18\f \x03(\tB\x14\x9a\xa5&\x10\n" +
-	"\x050.4.0\x12\aoutcomeR\boutcomes\x12\x1f\n" +
-	"\x04rule\x18\r \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.4.0R\x04rule\x12\x1b\n" +
-	"\x02by\x18\x0e \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.4.0R\x02by\x12#\n" +
-	"\x06damped\x18\x0f \x01(\bB\v\x9a\xa5&\a\n" +
-	"\x050.5.0R\x06damped\x12+\n" +
-	"\x06member\x18\x10 \x01(\tB\x13\x9a\xa5&\x0f\n" +
-	"\x050.5.0\x12\x06a listR\x06member\x125\n" +
-	"\x05whole\x18\x11 \x01(\bB\x1f\x9a\xa5&\x1b\n" +
-	"\x050.5.0\x12\x12a list or replacesR\x05whole\x123\n" +
-	"\tdelisting\x18\x12 \x01(\bB\x15\x9a\xa5&\x11\n" +
-	"\x050.5.0\x12\breplacesR\tdelisting\x12#\n" +
-	"\x06unless\x18\x13 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.6.0R\x06unless\x12:\n" +
-	"\tamount_of\x18\x14 \x01(\tB\x1d\x9a\xa5&\x19\n" +
-	"\x050.6.0\x12\x10a label's amountR\bamountOf\x129\n" +
-	"\adecided\x18\x15 \x01(\bB\x1f\x9a\xa5&\x1b\n" +
-	"\x050.6.0\x12\x12a decision's valueR\adecided\x122\n" +
-	"\x05score\x18\x16 \x01(\bB\x1c\x9a\xa5&\x18\n" +
-	"\x050.6.0\x12\x0fa model's scoreR\x05score\x12:\n" +
-	"\fahead_micros\x18\x17 \x01(\x03B\x12\x9a\xa5&\x0e\n" +
-	"\x050.7.0\x12\x05aheadH\x00R\vaheadMicros\x88\x01\x01\x12;\n" +
-	"\x0esession_micros\x18\x18 \x01(\x03B\x14\x9a\xa5&\x10\n" +
-	"\x050.7.0\x12\asessionR\rsessionMicros\x12!\n" +
-	"\x05since\x18\x19 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.7.0R\x05since\x123\n" +
-	"\vsince_where\x18\x1a \x01(\tB\x12\x9a\xa5&\x0e\n" +
-	"\x050.7.0\x12\x05sinceR\n" +
+	" \x01(\tR\x05label\x12\x12\n" +
+	"\x04role\x18\v \x01(\tR\x04role\x12\x1a\n" +
+	"\boutcomes\x18\f \x03(\tR\boutcomes\x12\x12\n" +
+	"\x04rule\x18\r \x01(\tR\x04rule\x12\x0e\n" +
+	"\x02by\x18\x0e \x01(\tR\x02by\x12\x16\n" +
+	"\x06damped\x18\x0f \x01(\bR\x06damped\x12\x16\n" +
+	"\x06member\x18\x10 \x01(\tR\x06member\x12\x14\n" +
+	"\x05whole\x18\x11 \x01(\bR\x05whole\x12\x1c\n" +
+	"\tdelisting\x18\x12 \x01(\bR\tdelisting\x12\x16\n" +
+	"\x06unless\x18\x13 \x01(\tR\x06unless\x12\x1b\n" +
+	"\tamount_of\x18\x14 \x01(\tR\bamountOf\x12\x18\n" +
+	"\adecided\x18\x15 \x01(\bR\adecided\x12\x14\n" +
+	"\x05score\x18\x16 \x01(\bR\x05score\x12&\n" +
+	"\fahead_micros\x18\x17 \x01(\x03H\x00R\vaheadMicros\x88\x01\x01\x12%\n" +
+	"\x0esession_micros\x18\x18 \x01(\x03R\rsessionMicros\x12\x14\n" +
+	"\x05since\x18\x19 \x01(\tR\x05since\x12\x1f\n" +
+	"\vsince_where\x18\x1a \x01(\tR\n" +
 	"sinceWhereB\x0f\n" +
-	"\r_ahead_micros\"|\n" +
-	"\aDerived\x12\x1f\n" +
-	"\x04name\x18\x01 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\x04name\x12+\n" +
+	"\r_ahead_micros\"U\n" +
+	"\aDerived\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1e\n" +
 	"\n" +
-	"expression\x18\x02 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\n" +
-	"expression\x12#\n" +
-	"\x06events\x18\x03 \x03(\tB\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\x06events\"\x98\x03\n" +
-	"\tLabelSpec\x12\x1f\n" +
-	"\x04name\x18\x01 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\x04name\x12!\n" +
-	"\x05event\x18\x02 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\x05event\x12F\n" +
-	"\asources\x18\x03 \x03(\v2\x1b.granary.app.v1.LabelSourceB\x0f\x9a\xa5&\v\n" +
-	"\x050.3.0\x12\x02byR\asources\x124\n" +
-	"\x0fotherwise_false\x18\x04 \x01(\bB\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\x0eotherwiseFalse\x12.\n" +
-	"\fafter_micros\x18\x05 \x01(\x03B\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\vafterMicros\x12%\n" +
-	"\arunning\x18\x06 \x01(\bB\v\x9a\xa5&\a\n" +
-	"\x050.6.0R\arunning\x12!\n" +
-	"\x04fact\x18\a \x01(\bB\r\x9a\xa5&\t\n" +
-	"\x050.6.0\x18\x01R\x04fact\x12*\n" +
+	"expression\x18\x02 \x01(\tR\n" +
+	"expression\x12\x16\n" +
+	"\x06events\x18\x03 \x03(\tR\x06events\"\x9d\x02\n" +
+	"\tLabelSpec\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
+	"\x05event\x18\x02 \x01(\tR\x05event\x125\n" +
+	"\asources\x18\x03 \x03(\v2\x1b.granary.app.v1.LabelSourceR\asources\x12'\n" +
+	"\x0fotherwise_false\x18\x04 \x01(\bR\x0eotherwiseFalse\x12!\n" +
+	"\fafter_micros\x18\x05 \x01(\x03R\vafterMicros\x12\x18\n" +
+	"\arunning\x18\x06 \x01(\bR\arunning\x12\x12\n" +
+	"\x04fact\x18\a \x01(\bR\x04fact\x12\x1d\n" +
 	"\n" +
-	"paths_hash\x18\b \x01(\aB\v\x9a\xa5&\a\n" +
-	"\x050.7.0R\tpathsHash\x12#\n" +
-	"\x06unless\x18\t \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.7.0R\x06unless\"\xdf\x01\n" +
-	"\vLabelSource\x12!\n" +
-	"\x05event\x18\x01 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\x05event\x12!\n" +
-	"\x05field\x18\x02 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\x05field\x12!\n" +
-	"\x05value\x18\x03 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\x05value\x12\x1f\n" +
-	"\x04item\x18\x04 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.4.0R\x04item\x12#\n" +
-	"\x06amount\x18\x05 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.5.0R\x06amount\x12!\n" +
-	"\x05where\x18\x06 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.6.0R\x05where\"\xcf\x02\n" +
-	"\tModelSpec\x12\x1f\n" +
-	"\x04name\x18\x01 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\x04name\x12!\n" +
-	"\x05label\x18\x02 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\x05label\x12\x1f\n" +
-	"\x04file\x18\x03 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\x04file\x12#\n" +
-	"\x06digest\x18\x04 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\x06digest\x12#\n" +
-	"\x06inputs\x18\x05 \x03(\tB\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\x06inputs\x12#\n" +
-	"\x06shadow\x18\x06 \x01(\bB\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\x06shadow\x12#\n" +
-	"\x06events\x18\a \x03(\tB\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\x06events\x12*\n" +
+	"paths_hash\x18\b \x01(\aR\tpathsHash\x12\x16\n" +
+	"\x06unless\x18\t \x01(\tR\x06unless\"\x91\x01\n" +
+	"\vLabelSource\x12\x14\n" +
+	"\x05event\x18\x01 \x01(\tR\x05event\x12\x14\n" +
+	"\x05field\x18\x02 \x01(\tR\x05field\x12\x14\n" +
+	"\x05value\x18\x03 \x01(\tR\x05value\x12\x12\n" +
+	"\x04item\x18\x04 \x01(\tR\x04item\x12\x16\n" +
+	"\x06amount\x18\x05 \x01(\tR\x06amount\x12\x14\n" +
+	"\x05where\x18\x06 \x01(\tR\x05where\"\xda\x01\n" +
+	"\tModelSpec\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
+	"\x05label\x18\x02 \x01(\tR\x05label\x12\x12\n" +
+	"\x04file\x18\x03 \x01(\tR\x04file\x12\x16\n" +
+	"\x06digest\x18\x04 \x01(\tR\x06digest\x12\x16\n" +
+	"\x06inputs\x18\x05 \x03(\tR\x06inputs\x12\x16\n" +
+	"\x06shadow\x18\x06 \x01(\bR\x06shadow\x12\x16\n" +
+	"\x06events\x18\a \x03(\tR\x06events\x12\x1d\n" +
 	"\n" +
-	"all_inputs\x18\b \x01(\bB\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\tallInputs\x12\x1d\n" +
-	"\x03pin\x18\t \x01(\rB\v\x9a\xa5&\a\n" +
-	"\x050.5.0R\x03pin\"\xde\x03\n" +
+	"all_inputs\x18\b \x01(\bR\tallInputs\x12\x10\n" +
+	"\x03pin\x18\t \x01(\rR\x03pin\"\xc8\x02\n" +
 	"\n" +
-	"DecideSpec\x12\x1f\n" +
-	"\x04name\x18\x01 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\x04name\x12;\n" +
-	"\x05rules\x18\x02 \x03(\v2\x18.granary.app.v1.RuleSpecB\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\x05rules\x12)\n" +
-	"\totherwise\x18\x03 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\totherwise\x12%\n" +
-	"\ablocked\x18\x04 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\ablocked\x12%\n" +
-	"\aallowed\x18\x05 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\aallowed\x12!\n" +
-	"\x05stops\x18\x06 \x03(\tB\v\x9a\xa5&\a\n" +
-	"\x050.4.0R\x05stops\x12/\n" +
-	"\thas_stops\x18\a \x01(\bB\x12\x9a\xa5&\x0e\n" +
-	"\x050.4.0\x12\x05stopsR\bhasStops\x12%\n" +
-	"\aholdout\x18\b \x01(\x01B\v\x9a\xa5&\a\n" +
-	"\x050.4.0R\aholdout\x12#\n" +
-	"\x06amount\x18\t \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.4.0R\x06amount\x12\x1f\n" +
+	"DecideSpec\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12.\n" +
+	"\x05rules\x18\x02 \x03(\v2\x18.granary.app.v1.RuleSpecR\x05rules\x12\x1c\n" +
+	"\totherwise\x18\x03 \x01(\tR\totherwise\x12\x18\n" +
+	"\ablocked\x18\x04 \x01(\tR\ablocked\x12\x18\n" +
+	"\aallowed\x18\x05 \x01(\tR\aallowed\x12\x14\n" +
+	"\x05stops\x18\x06 \x03(\tR\x05stops\x12\x1b\n" +
+	"\thas_stops\x18\a \x01(\bR\bhasStops\x12\x18\n" +
+	"\aholdout\x18\b \x01(\x01R\aholdout\x12\x16\n" +
+	"\x06amount\x18\t \x01(\tR\x06amount\x12\x12\n" +
 	"\x04show\x18\n" +
-	" \x03(\tB\v\x9a\xa5&\a\n" +
-	"\x050.4.0R\x04show\x128\n" +
-	"\x05costs\x18\v \x01(\v2\x15.granary.app.v1.CostsB\v\x9a\xa5&\a\n" +
-	"\x050.7.0R\x05costs\"p\n" +
-	"\x05Costs\x12\x1d\n" +
-	"\x03fee\x18\x01 \x01(\x01B\v\x9a\xa5&\a\n" +
-	"\x050.7.0R\x03fee\x12#\n" +
-	"\x06margin\x18\x02 \x01(\x01B\v\x9a\xa5&\a\n" +
-	"\x050.7.0R\x06margin\x12#\n" +
-	"\x06review\x18\x03 \x01(\x01B\v\x9a\xa5&\a\n" +
-	"\x050.7.0R\x06review\"\xb7\x01\n" +
-	"\bRuleSpec\x12\x1f\n" +
-	"\x04name\x18\x01 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\x04name\x12\x1f\n" +
-	"\x04when\x18\x02 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\x04when\x12\x1f\n" +
-	"\x04then\x18\x03 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\x04then\x12#\n" +
-	"\x06shadow\x18\x04 \x01(\bB\v\x9a\xa5&\a\n" +
-	"\x050.3.0R\x06shadow\x12#\n" +
-	"\x06points\x18\x05 \x01(\x11B\v\x9a\xa5&\a\n" +
-	"\x050.4.0R\x06points\"\x92\x02\n" +
+	" \x03(\tR\x04show\x12+\n" +
+	"\x05costs\x18\v \x01(\v2\x15.granary.app.v1.CostsR\x05costs\"I\n" +
+	"\x05Costs\x12\x10\n" +
+	"\x03fee\x18\x01 \x01(\x01R\x03fee\x12\x16\n" +
+	"\x06margin\x18\x02 \x01(\x01R\x06margin\x12\x16\n" +
+	"\x06review\x18\x03 \x01(\x01R\x06review\"v\n" +
+	"\bRuleSpec\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x04when\x18\x02 \x01(\tR\x04when\x12\x12\n" +
+	"\x04then\x18\x03 \x01(\tR\x04then\x12\x16\n" +
+	"\x06shadow\x18\x04 \x01(\bR\x06shadow\x12\x16\n" +
+	"\x06points\x18\x05 \x01(\x11R\x06points\"\x92\x02\n" +
 	"\x05Value\x12#\n" +
 	"\fstring_value\x18\x01 \x01(\tH\x00R\vstringValue\x12\x1d\n" +
 	"\tint_value\x18\x02 \x01(\x03H\x00R\bintValue\x12#\n" +
@@ -4019,164 +3749,95 @@ const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"\n" +
 	"incomplete\x18\x03 \x03(\rR\n" +
 	"incomplete\x12\x10\n" +
-	"\x03cut\x18\x04 \x03(\rR\x03cut\"]\n" +
-	"\x04Role\x12\x1f\n" +
-	"\x04name\x18\x01 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.4.0R\x04name\x124\n" +
-	"\x03key\x18\x02 \x03(\v2\x15.granary.app.v1.FieldB\v\x9a\xa5&\a\n" +
-	"\x050.4.0R\x03key\"\xb8\x01\n" +
-	"\bListSpec\x12\x1f\n" +
-	"\x04name\x18\x01 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.4.0R\x04name\x12\x1f\n" +
-	"\x04cidr\x18\x02 \x01(\bB\v\x9a\xa5&\a\n" +
-	"\x050.4.0R\x04cidr\x12,\n" +
-	"\vignore_case\x18\x03 \x01(\bB\v\x9a\xa5&\a\n" +
-	"\x050.4.0R\n" +
-	"ignoreCase\x12<\n" +
-	"\acolumns\x18\x04 \x03(\v2\x15.granary.app.v1.FieldB\v\x9a\xa5&\a\n" +
-	"\x050.4.0R\acolumns\"\x90\x06\n" +
-	"\bRankSpec\x12\x1f\n" +
-	"\x04name\x18\x01 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.4.0R\x04name\x12\x1f\n" +
-	"\x04each\x18\x02 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.4.0R\x04each\x12G\n" +
-	"\asources\x18\x03 \x03(\v2\x1a.granary.app.v1.RankSourceB\x11\x9a\xa5&\r\n" +
-	"\x050.4.0\x12\x04fromR\asources\x12%\n" +
-	"\aexclude\x18\x04 \x03(\tB\v\x9a\xa5&\a\n" +
-	"\x050.4.0R\aexclude\x12!\n" +
-	"\x05where\x18\x05 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.4.0R\x05where\x12G\n" +
-	"\bvariants\x18\x06 \x03(\v2\x17.granary.app.v1.VariantB\x12\x9a\xa5&\x0e\n" +
-	"\x050.4.0\x12\x05scoreR\bvariants\x12!\n" +
-	"\x05split\x18\a \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.4.0R\x05split\x12%\n" +
-	"\aexplore\x18\b \x01(\x01B\v\x9a\xa5&\a\n" +
-	"\x050.4.0R\aexplore\x12.\n" +
-	"\fstale_micros\x18\t \x01(\x03B\v\x9a\xa5&\a\n" +
-	"\x050.4.0R\vstaleMicros\x12+\n" +
+	"\x03cut\x18\x04 \x03(\rR\x03cut\"C\n" +
+	"\x04Role\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12'\n" +
+	"\x03key\x18\x02 \x03(\v2\x15.granary.app.v1.FieldR\x03key\"\x84\x01\n" +
+	"\bListSpec\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x04cidr\x18\x02 \x01(\bR\x04cidr\x12\x1f\n" +
+	"\vignore_case\x18\x03 \x01(\bR\n" +
+	"ignoreCase\x12/\n" +
+	"\acolumns\x18\x04 \x03(\v2\x15.granary.app.v1.FieldR\acolumns\"\xb3\x04\n" +
+	"\bRankSpec\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x04each\x18\x02 \x01(\tR\x04each\x124\n" +
+	"\asources\x18\x03 \x03(\v2\x1a.granary.app.v1.RankSourceR\asources\x12\x18\n" +
+	"\aexclude\x18\x04 \x03(\tR\aexclude\x12\x14\n" +
+	"\x05where\x18\x05 \x01(\tR\x05where\x123\n" +
+	"\bvariants\x18\x06 \x03(\v2\x17.granary.app.v1.VariantR\bvariants\x12\x14\n" +
+	"\x05split\x18\a \x01(\tR\x05split\x12\x18\n" +
+	"\aexplore\x18\b \x01(\x01R\aexplore\x12!\n" +
+	"\fstale_micros\x18\t \x01(\x03R\vstaleMicros\x12\x1e\n" +
 	"\n" +
 	"candidates\x18\n" +
-	" \x01(\rB\v\x9a\xa5&\a\n" +
-	"\x050.4.0R\n" +
-	"candidates\x12?\n" +
-	"\aat_most\x18\v \x03(\v2\x19.granary.app.v1.RankQuotaB\v\x9a\xa5&\a\n" +
-	"\x050.5.0R\x06atMost\x12+\n" +
+	" \x01(\rR\n" +
+	"candidates\x122\n" +
+	"\aat_most\x18\v \x03(\v2\x19.granary.app.v1.RankQuotaR\x06atMost\x12\x1e\n" +
 	"\n" +
-	"experiment\x18\x0f \x01(\x06B\v\x9a\xa5&\a\n" +
-	"\x050.5.0R\n" +
-	"experiment\x12\x1d\n" +
-	"\x03pin\x18\f \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.6.0R\x03pin\x12G\n" +
+	"experiment\x18\x0f \x01(\x06R\n" +
+	"experiment\x12\x10\n" +
+	"\x03pin\x18\f \x01(\tR\x03pin\x12:\n" +
 	"\n" +
-	"allocation\x18\r \x01(\v2\x1a.granary.app.v1.AllocationB\v\x9a\xa5&\a\n" +
-	"\x050.6.0R\n" +
-	"allocation\x12%\n" +
-	"\aproduct\x18\x0e \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.7.0R\aproduct\x12B\n" +
-	"\arevenue\x18\x14 \x01(\v2\x1b.granary.app.v1.RevenueSpecB\v\x9a\xa5&\a\n" +
-	"\x050.7.0R\arevenue\"\xfd\x01\n" +
-	"\vRevenueSpec\x12,\n" +
-	"\vorder_event\x18\x01 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.7.0R\n" +
-	"orderEvent\x12.\n" +
-	"\forder_amount\x18\x02 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.7.0R\vorderAmount\x12.\n" +
-	"\frefund_event\x18\x03 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.7.0R\vrefundEvent\x120\n" +
-	"\rrefund_amount\x18\x04 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.7.0R\frefundAmount\x12.\n" +
-	"\frefund_order\x18\x05 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.7.0R\vrefundOrder\"{\n" +
+	"allocation\x18\r \x01(\v2\x1a.granary.app.v1.AllocationR\n" +
+	"allocation\x12\x18\n" +
+	"\aproduct\x18\x0e \x01(\tR\aproduct\x125\n" +
+	"\arevenue\x18\x14 \x01(\v2\x1b.granary.app.v1.RevenueSpecR\arevenue\"\xbc\x01\n" +
+	"\vRevenueSpec\x12\x1f\n" +
+	"\vorder_event\x18\x01 \x01(\tR\n" +
+	"orderEvent\x12!\n" +
+	"\forder_amount\x18\x02 \x01(\tR\vorderAmount\x12!\n" +
+	"\frefund_event\x18\x03 \x01(\tR\vrefundEvent\x12#\n" +
+	"\rrefund_amount\x18\x04 \x01(\tR\frefundAmount\x12!\n" +
+	"\frefund_order\x18\x05 \x01(\tR\vrefundOrder\"T\n" +
 	"\n" +
-	"Allocation\x12#\n" +
-	"\x06strata\x18\x01 \x01(\rB\v\x9a\xa5&\a\n" +
-	"\x050.6.0R\x06strata\x12\x1f\n" +
-	"\x04ends\x18\x02 \x03(\x01B\v\x9a\xa5&\a\n" +
-	"\x050.6.0R\x04ends\x12'\n" +
-	"\bvariants\x18\x03 \x03(\rB\v\x9a\xa5&\a\n" +
-	"\x050.6.0R\bvariants\"O\n" +
-	"\tRankQuota\x12\x1f\n" +
-	"\x04name\x18\x01 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.5.0R\x04name\x12!\n" +
-	"\x05count\x18\x02 \x01(\rB\v\x9a\xa5&\a\n" +
-	"\x050.5.0R\x05count\"\xc5\x01\n" +
+	"Allocation\x12\x16\n" +
+	"\x06strata\x18\x01 \x01(\rR\x06strata\x12\x12\n" +
+	"\x04ends\x18\x02 \x03(\x01R\x04ends\x12\x1a\n" +
+	"\bvariants\x18\x03 \x03(\rR\bvariants\"5\n" +
+	"\tRankQuota\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
+	"\x05count\x18\x02 \x01(\rR\x05count\"\x84\x01\n" +
 	"\n" +
-	"RankSource\x12\x1f\n" +
-	"\x04name\x18\x01 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.4.0R\x04name\x12!\n" +
-	"\x05seeds\x18\x02 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.4.0R\x05seeds\x12%\n" +
-	"\acurrent\x18\x03 \x01(\bB\v\x9a\xa5&\a\n" +
-	"\x050.5.0R\acurrent\x12!\n" +
-	"\x05match\x18\x04 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.5.0R\x05match\x12)\n" +
-	"\tascending\x18\x05 \x01(\bB\v\x9a\xa5&\a\n" +
-	"\x050.5.0R\tascending\"x\n" +
-	"\aVariant\x12\x1f\n" +
-	"\x04name\x18\x01 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.4.0R\x04name\x12!\n" +
-	"\x05score\x18\x02 \x01(\tB\v\x9a\xa5&\a\n" +
-	"\x050.4.0R\x05score\x12)\n" +
-	"\x05share\x18\x03 \x01(\x01B\x13\x9a\xa5&\x0f\n" +
-	"\x050.5.0\x12\x06sharesR\x05share*\xdc\x01\n" +
-	"\x04Type\x12!\n" +
-	"\x10TYPE_UNSPECIFIED\x10\x00\x1a\v\x9a\xa5&\a\n" +
-	"\x050.3.0\x12\x1c\n" +
-	"\vTYPE_STRING\x10\x01\x1a\v\x9a\xa5&\a\n" +
-	"\x050.3.0\x12\x19\n" +
-	"\bTYPE_INT\x10\x02\x1a\v\x9a\xa5&\a\n" +
-	"\x050.3.0\x12\x1c\n" +
-	"\vTYPE_DOUBLE\x10\x03\x1a\v\x9a\xa5&\a\n" +
-	"\x050.3.0\x12\x1a\n" +
-	"\tTYPE_BOOL\x10\x04\x1a\v\x9a\xa5&\a\n" +
-	"\x050.3.0\x12\x1a\n" +
-	"\tTYPE_TIME\x10\x05\x1a\v\x9a\xa5&\a\n" +
-	"\x050.3.0\x12\"\n" +
-	"\tTYPE_LIST\x10\x06\x1a\x13\x9a\xa5&\x0f\n" +
-	"\x050.4.0\x12\x06a list*\xb9\x05\n" +
-	"\tAggregate\x12&\n" +
-	"\x15AGGREGATE_UNSPECIFIED\x10\x00\x1a\v\x9a\xa5&\a\n" +
-	"\x050.3.0\x12 \n" +
-	"\x0fAGGREGATE_COUNT\x10\x01\x1a\v\x9a\xa5&\a\n" +
-	"\x050.3.0\x12\x1e\n" +
-	"\rAGGREGATE_SUM\x10\x02\x1a\v\x9a\xa5&\a\n" +
-	"\x050.3.0\x12\x1e\n" +
-	"\rAGGREGATE_AVG\x10\x03\x1a\v\x9a\xa5&\a\n" +
-	"\x050.3.0\x12\x1e\n" +
-	"\rAGGREGATE_MIN\x10\x04\x1a\v\x9a\xa5&\a\n" +
-	"\x050.3.0\x12\x1e\n" +
-	"\rAGGREGATE_MAX\x10\x05\x1a\v\x9a\xa5&\a\n" +
-	"\x050.3.0\x12!\n" +
-	"\x10AGGREGATE_STDDEV\x10\x06\x1a\v\x9a\xa5&\a\n" +
-	"\x050.3.0\x12#\n" +
-	"\x12AGGREGATE_DISTINCT\x10\a\x1a\v\x9a\xa5&\a\n" +
-	"\x050.3.0\x12#\n" +
-	"\x12AGGREGATE_QUANTILE\x10\b\x1a\v\x9a\xa5&\a\n" +
-	"\x050.3.0\x12\x1e\n" +
-	"\rAGGREGATE_TOP\x10\t\x1a\v\x9a\xa5&\a\n" +
-	"\x050.3.0\x12\x1f\n" +
+	"RankSource\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
+	"\x05seeds\x18\x02 \x01(\tR\x05seeds\x12\x18\n" +
+	"\acurrent\x18\x03 \x01(\bR\acurrent\x12\x14\n" +
+	"\x05match\x18\x04 \x01(\tR\x05match\x12\x1c\n" +
+	"\tascending\x18\x05 \x01(\bR\tascending\"I\n" +
+	"\aVariant\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
+	"\x05score\x18\x02 \x01(\tR\x05score\x12\x14\n" +
+	"\x05share\x18\x03 \x01(\x01R\x05share*y\n" +
+	"\x04Type\x12\x14\n" +
+	"\x10TYPE_UNSPECIFIED\x10\x00\x12\x0f\n" +
+	"\vTYPE_STRING\x10\x01\x12\f\n" +
+	"\bTYPE_INT\x10\x02\x12\x0f\n" +
+	"\vTYPE_DOUBLE\x10\x03\x12\r\n" +
+	"\tTYPE_BOOL\x10\x04\x12\r\n" +
+	"\tTYPE_TIME\x10\x05\x12\r\n" +
+	"\tTYPE_LIST\x10\x06*\xb1\x03\n" +
+	"\tAggregate\x12\x19\n" +
+	"\x15AGGREGATE_UNSPECIFIED\x10\x00\x12\x13\n" +
+	"\x0fAGGREGATE_COUNT\x10\x01\x12\x11\n" +
+	"\rAGGREGATE_SUM\x10\x02\x12\x11\n" +
+	"\rAGGREGATE_AVG\x10\x03\x12\x11\n" +
+	"\rAGGREGATE_MIN\x10\x04\x12\x11\n" +
+	"\rAGGREGATE_MAX\x10\x05\x12\x14\n" +
+	"\x10AGGREGATE_STDDEV\x10\x06\x12\x16\n" +
+	"\x12AGGREGATE_DISTINCT\x10\a\x12\x16\n" +
+	"\x12AGGREGATE_QUANTILE\x10\b\x12\x11\n" +
+	"\rAGGREGATE_TOP\x10\t\x12\x12\n" +
 	"\x0eAGGREGATE_LAST\x10\n" +
-	"\x1a\v\x9a\xa5&\a\n" +
-	"\x050.3.0\x12&\n" +
-	"\x15AGGREGATE_SINCE_FIRST\x10\v\x1a\v\x9a\xa5&\a\n" +
-	"\x050.3.0\x12%\n" +
-	"\x14AGGREGATE_SINCE_LAST\x10\f\x1a\v\x9a\xa5&\a\n" +
-	"\x050.3.0\x12\x1f\n" +
-	"\x0eAGGREGATE_RATE\x10\r\x1a\v\x9a\xa5&\a\n" +
-	"\x050.3.0\x12!\n" +
-	"\x10AGGREGATE_STREAK\x10\x0e\x1a\v\x9a\xa5&\a\n" +
-	"\x050.3.0\x12'\n" +
-	"\x16AGGREGATE_SINCE_STREAK\x10\x0f\x1a\v\x9a\xa5&\a\n" +
-	"\x050.3.0\x12 \n" +
-	"\x0fAGGREGATE_CLEAN\x10\x10\x1a\v\x9a\xa5&\a\n" +
-	"\x050.3.0\x12'\n" +
-	"\x0fAGGREGATE_FIRST\x10\x11\x1a\x12\x9a\xa5&\x0e\n" +
-	"\x050.4.0\x12\x05first\x12-\n" +
-	"\x12AGGREGATE_TOGETHER\x10\x12\x1a\x15\x9a\xa5&\x11\n" +
-	"\x050.4.0\x12\btogether:O\n" +
-	"\x05added\x12\x1d.google.protobuf.FieldOptions\x18\xd3\xe4\x04 \x01(\v2\x18.granary.app.v1.AdditionR\x05added:^\n" +
-	"\vvalue_added\x12!.google.protobuf.EnumValueOptions\x18\xd3\xe4\x04 \x01(\v2\x18.granary.app.v1.AdditionR\n" +
-	"valueAddedB;Z9github.com/granary-dev/granary/proto/granary/app/v1;appv1b\x06proto3"
+	"\x12\x19\n" +
+	"\x15AGGREGATE_SINCE_FIRST\x10\v\x12\x18\n" +
+	"\x14AGGREGATE_SINCE_LAST\x10\f\x12\x12\n" +
+	"\x0eAGGREGATE_RATE\x10\r\x12\x14\n" +
+	"\x10AGGREGATE_STREAK\x10\x0e\x12\x1a\n" +
+	"\x16AGGREGATE_SINCE_STREAK\x10\x0f\x12\x13\n" +
+	"\x0fAGGREGATE_CLEAN\x10\x10\x12\x13\n" +
+	"\x0fAGGREGATE_FIRST\x10\x11\x12\x16\n" +
+	"\x12AGGREGATE_TOGETHER\x10\x12B;Z9github.com/granary-dev/granary/proto/granary/app/v1;appv1b\x06proto3"
 
 var (
 	file_granary_app_v1_spec_proto_rawDescOnce sync.Once
@@ -4191,105 +3852,98 @@ func file_granary_app_v1_spec_proto_rawDescGZIP() []byte {
 }
 
 var file_granary_app_v1_spec_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_granary_app_v1_spec_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
+var file_granary_app_v1_spec_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
 var file_granary_app_v1_spec_proto_goTypes = []any{
-	(Type)(0),                             // 0: granary.app.v1.Type
-	(Aggregate)(0),                        // 1: granary.app.v1.Aggregate
-	(*Addition)(nil),                      // 2: granary.app.v1.Addition
-	(*Spec)(nil),                          // 3: granary.app.v1.Spec
-	(*EndpointSpec)(nil),                  // 4: granary.app.v1.EndpointSpec
-	(*ActorSpec)(nil),                     // 5: granary.app.v1.ActorSpec
-	(*ActorEvent)(nil),                    // 6: granary.app.v1.ActorEvent
-	(*StateMember)(nil),                   // 7: granary.app.v1.StateMember
-	(*ActorMethod)(nil),                   // 8: granary.app.v1.ActorMethod
-	(*SourceSpec)(nil),                    // 9: granary.app.v1.SourceSpec
-	(*HmacScheme)(nil),                    // 10: granary.app.v1.HmacScheme
-	(*Locator)(nil),                       // 11: granary.app.v1.Locator
-	(*SourceRoute)(nil),                   // 12: granary.app.v1.SourceRoute
-	(*Field)(nil),                         // 13: granary.app.v1.Field
-	(*EventSpec)(nil),                     // 14: granary.app.v1.EventSpec
-	(*AliasSpec)(nil),                     // 15: granary.app.v1.AliasSpec
-	(*TimerSpec)(nil),                     // 16: granary.app.v1.TimerSpec
-	(*EventFilter)(nil),                   // 17: granary.app.v1.EventFilter
-	(*EntitySpec)(nil),                    // 18: granary.app.v1.EntitySpec
-	(*Feature)(nil),                       // 19: granary.app.v1.Feature
-	(*Derived)(nil),                       // 20: granary.app.v1.Derived
-	(*LabelSpec)(nil),                     // 21: granary.app.v1.LabelSpec
-	(*LabelSource)(nil),                   // 22: granary.app.v1.LabelSource
-	(*ModelSpec)(nil),                     // 23: granary.app.v1.ModelSpec
-	(*DecideSpec)(nil),                    // 24: granary.app.v1.DecideSpec
-	(*Costs)(nil),                         // 25: granary.app.v1.Costs
-	(*RuleSpec)(nil),                      // 26: granary.app.v1.RuleSpec
-	(*Value)(nil),                         // 27: granary.app.v1.Value
-	(*ValueList)(nil),                     // 28: granary.app.v1.ValueList
-	(*FeatureRow)(nil),                    // 29: granary.app.v1.FeatureRow
-	(*Role)(nil),                          // 30: granary.app.v1.Role
-	(*ListSpec)(nil),                      // 31: granary.app.v1.ListSpec
-	(*RankSpec)(nil),                      // 32: granary.app.v1.RankSpec
-	(*RevenueSpec)(nil),                   // 33: granary.app.v1.RevenueSpec
-	(*Allocation)(nil),                    // 34: granary.app.v1.Allocation
-	(*RankQuota)(nil),                     // 35: granary.app.v1.RankQuota
-	(*RankSource)(nil),                    // 36: granary.app.v1.RankSource
-	(*Variant)(nil),                       // 37: granary.app.v1.Variant
-	(*timestamppb.Timestamp)(nil),         // 38: google.protobuf.Timestamp
-	(*descriptorpb.FieldOptions)(nil),     // 39: google.protobuf.FieldOptions
-	(*descriptorpb.EnumValueOptions)(nil), // 40: google.protobuf.EnumValueOptions
+	(Type)(0),                     // 0: granary.app.v1.Type
+	(Aggregate)(0),                // 1: granary.app.v1.Aggregate
+	(*Spec)(nil),                  // 2: granary.app.v1.Spec
+	(*EndpointSpec)(nil),          // 3: granary.app.v1.EndpointSpec
+	(*ActorSpec)(nil),             // 4: granary.app.v1.ActorSpec
+	(*ActorEvent)(nil),            // 5: granary.app.v1.ActorEvent
+	(*StateMember)(nil),           // 6: granary.app.v1.StateMember
+	(*ActorMethod)(nil),           // 7: granary.app.v1.ActorMethod
+	(*SourceSpec)(nil),            // 8: granary.app.v1.SourceSpec
+	(*HmacScheme)(nil),            // 9: granary.app.v1.HmacScheme
+	(*Locator)(nil),               // 10: granary.app.v1.Locator
+	(*SourceRoute)(nil),           // 11: granary.app.v1.SourceRoute
+	(*Field)(nil),                 // 12: granary.app.v1.Field
+	(*EventSpec)(nil),             // 13: granary.app.v1.EventSpec
+	(*AliasSpec)(nil),             // 14: granary.app.v1.AliasSpec
+	(*TimerSpec)(nil),             // 15: granary.app.v1.TimerSpec
+	(*EventFilter)(nil),           // 16: granary.app.v1.EventFilter
+	(*EntitySpec)(nil),            // 17: granary.app.v1.EntitySpec
+	(*Feature)(nil),               // 18: granary.app.v1.Feature
+	(*Derived)(nil),               // 19: granary.app.v1.Derived
+	(*LabelSpec)(nil),             // 20: granary.app.v1.LabelSpec
+	(*LabelSource)(nil),           // 21: granary.app.v1.LabelSource
+	(*ModelSpec)(nil),             // 22: granary.app.v1.ModelSpec
+	(*DecideSpec)(nil),            // 23: granary.app.v1.DecideSpec
+	(*Costs)(nil),                 // 24: granary.app.v1.Costs
+	(*RuleSpec)(nil),              // 25: granary.app.v1.RuleSpec
+	(*Value)(nil),                 // 26: granary.app.v1.Value
+	(*ValueList)(nil),             // 27: granary.app.v1.ValueList
+	(*FeatureRow)(nil),            // 28: granary.app.v1.FeatureRow
+	(*Role)(nil),                  // 29: granary.app.v1.Role
+	(*ListSpec)(nil),              // 30: granary.app.v1.ListSpec
+	(*RankSpec)(nil),              // 31: granary.app.v1.RankSpec
+	(*RevenueSpec)(nil),           // 32: granary.app.v1.RevenueSpec
+	(*Allocation)(nil),            // 33: granary.app.v1.Allocation
+	(*RankQuota)(nil),             // 34: granary.app.v1.RankQuota
+	(*RankSource)(nil),            // 35: granary.app.v1.RankSource
+	(*Variant)(nil),               // 36: granary.app.v1.Variant
+	(*timestamppb.Timestamp)(nil), // 37: google.protobuf.Timestamp
 }
 var file_granary_app_v1_spec_proto_depIdxs = []int32{
-	14, // 0: granary.app.v1.Spec.events:type_name -> granary.app.v1.EventSpec
-	18, // 1: granary.app.v1.Spec.entities:type_name -> granary.app.v1.EntitySpec
-	20, // 2: granary.app.v1.Spec.derived:type_name -> granary.app.v1.Derived
-	21, // 3: granary.app.v1.Spec.labels:type_name -> granary.app.v1.LabelSpec
-	23, // 4: granary.app.v1.Spec.models:type_name -> granary.app.v1.ModelSpec
-	24, // 5: granary.app.v1.Spec.decide:type_name -> granary.app.v1.DecideSpec
-	31, // 6: granary.app.v1.Spec.lists:type_name -> granary.app.v1.ListSpec
-	32, // 7: granary.app.v1.Spec.rank:type_name -> granary.app.v1.RankSpec
-	9,  // 8: granary.app.v1.Spec.sources:type_name -> granary.app.v1.SourceSpec
-	5,  // 9: granary.app.v1.Spec.actors:type_name -> granary.app.v1.ActorSpec
-	4,  // 10: granary.app.v1.Spec.endpoints:type_name -> granary.app.v1.EndpointSpec
-	7,  // 11: granary.app.v1.ActorSpec.state:type_name -> granary.app.v1.StateMember
-	8,  // 12: granary.app.v1.ActorSpec.methods:type_name -> granary.app.v1.ActorMethod
-	6,  // 13: granary.app.v1.ActorSpec.events:type_name -> granary.app.v1.ActorEvent
-	11, // 14: granary.app.v1.SourceSpec.by:type_name -> granary.app.v1.Locator
-	11, // 15: granary.app.v1.SourceSpec.id:type_name -> granary.app.v1.Locator
-	12, // 16: granary.app.v1.SourceSpec.routes:type_name -> granary.app.v1.SourceRoute
-	10, // 17: granary.app.v1.SourceSpec.hmac:type_name -> granary.app.v1.HmacScheme
+	13, // 0: granary.app.v1.Spec.events:type_name -> granary.app.v1.EventSpec
+	17, // 1: granary.app.v1.Spec.entities:type_name -> granary.app.v1.EntitySpec
+	19, // 2: granary.app.v1.Spec.derived:type_name -> granary.app.v1.Derived
+	20, // 3: granary.app.v1.Spec.labels:type_name -> granary.app.v1.LabelSpec
+	22, // 4: granary.app.v1.Spec.models:type_name -> granary.app.v1.ModelSpec
+	23, // 5: granary.app.v1.Spec.decide:type_name -> granary.app.v1.DecideSpec
+	30, // 6: granary.app.v1.Spec.lists:type_name -> granary.app.v1.ListSpec
+	31, // 7: granary.app.v1.Spec.rank:type_name -> granary.app.v1.RankSpec
+	8,  // 8: granary.app.v1.Spec.sources:type_name -> granary.app.v1.SourceSpec
+	4,  // 9: granary.app.v1.Spec.actors:type_name -> granary.app.v1.ActorSpec
+	3,  // 10: granary.app.v1.Spec.endpoints:type_name -> granary.app.v1.EndpointSpec
+	6,  // 11: granary.app.v1.ActorSpec.state:type_name -> granary.app.v1.StateMember
+	7,  // 12: granary.app.v1.ActorSpec.methods:type_name -> granary.app.v1.ActorMethod
+	5,  // 13: granary.app.v1.ActorSpec.events:type_name -> granary.app.v1.ActorEvent
+	10, // 14: granary.app.v1.SourceSpec.by:type_name -> granary.app.v1.Locator
+	10, // 15: granary.app.v1.SourceSpec.id:type_name -> granary.app.v1.Locator
+	11, // 16: granary.app.v1.SourceSpec.routes:type_name -> granary.app.v1.SourceRoute
+	9,  // 17: granary.app.v1.SourceSpec.hmac:type_name -> granary.app.v1.HmacScheme
 	0,  // 18: granary.app.v1.Field.type:type_name -> granary.app.v1.Type
 	0,  // 19: granary.app.v1.Field.element:type_name -> granary.app.v1.Type
-	13, // 20: granary.app.v1.Field.members:type_name -> granary.app.v1.Field
-	13, // 21: granary.app.v1.EventSpec.fields:type_name -> granary.app.v1.Field
-	16, // 22: granary.app.v1.EventSpec.timer:type_name -> granary.app.v1.TimerSpec
-	15, // 23: granary.app.v1.EventSpec.aliases:type_name -> granary.app.v1.AliasSpec
-	17, // 24: granary.app.v1.TimerSpec.unless:type_name -> granary.app.v1.EventFilter
-	13, // 25: granary.app.v1.EntitySpec.key:type_name -> granary.app.v1.Field
-	19, // 26: granary.app.v1.EntitySpec.features:type_name -> granary.app.v1.Feature
-	30, // 27: granary.app.v1.EntitySpec.roles:type_name -> granary.app.v1.Role
-	18, // 28: granary.app.v1.EntitySpec.former:type_name -> granary.app.v1.EntitySpec
+	12, // 20: granary.app.v1.Field.members:type_name -> granary.app.v1.Field
+	12, // 21: granary.app.v1.EventSpec.fields:type_name -> granary.app.v1.Field
+	15, // 22: granary.app.v1.EventSpec.timer:type_name -> granary.app.v1.TimerSpec
+	14, // 23: granary.app.v1.EventSpec.aliases:type_name -> granary.app.v1.AliasSpec
+	16, // 24: granary.app.v1.TimerSpec.unless:type_name -> granary.app.v1.EventFilter
+	12, // 25: granary.app.v1.EntitySpec.key:type_name -> granary.app.v1.Field
+	18, // 26: granary.app.v1.EntitySpec.features:type_name -> granary.app.v1.Feature
+	29, // 27: granary.app.v1.EntitySpec.roles:type_name -> granary.app.v1.Role
+	17, // 28: granary.app.v1.EntitySpec.former:type_name -> granary.app.v1.EntitySpec
 	1,  // 29: granary.app.v1.Feature.aggregate:type_name -> granary.app.v1.Aggregate
-	13, // 30: granary.app.v1.Feature.field:type_name -> granary.app.v1.Field
+	12, // 30: granary.app.v1.Feature.field:type_name -> granary.app.v1.Field
 	0,  // 31: granary.app.v1.Feature.type:type_name -> granary.app.v1.Type
-	22, // 32: granary.app.v1.LabelSpec.sources:type_name -> granary.app.v1.LabelSource
-	26, // 33: granary.app.v1.DecideSpec.rules:type_name -> granary.app.v1.RuleSpec
-	25, // 34: granary.app.v1.DecideSpec.costs:type_name -> granary.app.v1.Costs
-	38, // 35: granary.app.v1.Value.time_value:type_name -> google.protobuf.Timestamp
-	28, // 36: granary.app.v1.Value.list_value:type_name -> granary.app.v1.ValueList
-	27, // 37: granary.app.v1.ValueList.values:type_name -> granary.app.v1.Value
-	27, // 38: granary.app.v1.FeatureRow.values:type_name -> granary.app.v1.Value
-	13, // 39: granary.app.v1.Role.key:type_name -> granary.app.v1.Field
-	13, // 40: granary.app.v1.ListSpec.columns:type_name -> granary.app.v1.Field
-	36, // 41: granary.app.v1.RankSpec.sources:type_name -> granary.app.v1.RankSource
-	37, // 42: granary.app.v1.RankSpec.variants:type_name -> granary.app.v1.Variant
-	35, // 43: granary.app.v1.RankSpec.at_most:type_name -> granary.app.v1.RankQuota
-	34, // 44: granary.app.v1.RankSpec.allocation:type_name -> granary.app.v1.Allocation
-	33, // 45: granary.app.v1.RankSpec.revenue:type_name -> granary.app.v1.RevenueSpec
-	39, // 46: granary.app.v1.added:extendee -> google.protobuf.FieldOptions
-	40, // 47: granary.app.v1.value_added:extendee -> google.protobuf.EnumValueOptions
-	2,  // 48: granary.app.v1.added:type_name -> granary.app.v1.Addition
-	2,  // 49: granary.app.v1.value_added:type_name -> granary.app.v1.Addition
-	50, // [50:50] is the sub-list for method output_type
-	50, // [50:50] is the sub-list for method input_type
-	48, // [48:50] is the sub-list for extension type_name
-	46, // [46:48] is the sub-list for extension extendee
+	21, // 32: granary.app.v1.LabelSpec.sources:type_name -> granary.app.v1.LabelSource
+	25, // 33: granary.app.v1.DecideSpec.rules:type_name -> granary.app.v1.RuleSpec
+	24, // 34: granary.app.v1.DecideSpec.costs:type_name -> granary.app.v1.Costs
+	37, // 35: granary.app.v1.Value.time_value:type_name -> google.protobuf.Timestamp
+	27, // 36: granary.app.v1.Value.list_value:type_name -> granary.app.v1.ValueList
+	26, // 37: granary.app.v1.ValueList.values:type_name -> granary.app.v1.Value
+	26, // 38: granary.app.v1.FeatureRow.values:type_name -> granary.app.v1.Value
+	12, // 39: granary.app.v1.Role.key:type_name -> granary.app.v1.Field
+	12, // 40: granary.app.v1.ListSpec.columns:type_name -> granary.app.v1.Field
+	35, // 41: granary.app.v1.RankSpec.sources:type_name -> granary.app.v1.RankSource
+	36, // 42: granary.app.v1.RankSpec.variants:type_name -> granary.app.v1.Variant
+	34, // 43: granary.app.v1.RankSpec.at_most:type_name -> granary.app.v1.RankQuota
+	33, // 44: granary.app.v1.RankSpec.allocation:type_name -> granary.app.v1.Allocation
+	32, // 45: granary.app.v1.RankSpec.revenue:type_name -> granary.app.v1.RevenueSpec
+	46, // [46:46] is the sub-list for method output_type
+	46, // [46:46] is the sub-list for method input_type
+	46, // [46:46] is the sub-list for extension type_name
+	46, // [46:46] is the sub-list for extension extendee
 	0,  // [0:46] is the sub-list for field type_name
 }
 
@@ -4298,8 +3952,8 @@ func file_granary_app_v1_spec_proto_init() {
 	if File_granary_app_v1_spec_proto != nil {
 		return
 	}
-	file_granary_app_v1_spec_proto_msgTypes[17].OneofWrappers = []any{}
-	file_granary_app_v1_spec_proto_msgTypes[25].OneofWrappers = []any{
+	file_granary_app_v1_spec_proto_msgTypes[16].OneofWrappers = []any{}
+	file_granary_app_v1_spec_proto_msgTypes[24].OneofWrappers = []any{
 		(*Value_StringValue)(nil),
 		(*Value_IntValue)(nil),
 		(*Value_DoubleValue)(nil),
@@ -4313,15 +3967,14 @@ func file_granary_app_v1_spec_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_app_v1_spec_proto_rawDesc), len(file_granary_app_v1_spec_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   36,
-			NumExtensions: 2,
+			NumMessages:   35,
+			NumExtensions: 0,
 			NumServices:   0,
 		},
 		GoTypes:           file_granary_app_v1_spec_proto_goTypes,
 		DependencyIndexes: file_granary_app_v1_spec_proto_depIdxs,
 		EnumInfos:         file_granary_app_v1_spec_proto_enumTypes,
 		MessageInfos:      file_granary_app_v1_spec_proto_msgTypes,
-		ExtensionInfos:    file_granary_app_v1_spec_proto_extTypes,
 	}.Build()
 	File_granary_app_v1_spec_proto = out.File
 	file_granary_app_v1_spec_proto_goTypes = nil

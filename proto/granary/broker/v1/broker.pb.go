@@ -1122,7 +1122,7 @@ type Seek struct {
 	Points []*Point `protobuf:"bytes,1,rep,name=points,proto3" json:"points,omitempty"`
 	// Earlier messages are skipped.
 	NotBefore int64 `protobuf:"varint,2,opt,name=not_before,json=notBefore,proto3" json:"not_before,omitempty"`
-	// If set, a new subscription starts paused, for this reason. Needs kind version 4.
+	// If set, a new subscription starts paused, for this reason.
 	Paused        string `protobuf:"bytes,3,opt,name=paused,proto3" json:"paused,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1258,7 +1258,7 @@ type Scan struct {
 	Only []uint32 `protobuf:"fixed32,5,rep,packed,name=only,proto3" json:"only,omitempty"`
 	// Parked keys whose messages were omitted.
 	Skipped []uint32 `protobuf:"fixed32,6,rep,packed,name=skipped,proto3" json:"skipped,omitempty"`
-	// Consecutive messages on which the filter failed, with their number as failures. Needs kind version 2.
+	// Consecutive messages on which the filter failed, with their number as failures.
 	Failed []*Span `protobuf:"bytes,7,rep,name=failed,proto3" json:"failed,omitempty"`
 	// The error of the last of them.
 	FilterError   string `protobuf:"bytes,8,opt,name=filter_error,json=filterError,proto3" json:"filter_error,omitempty"`
@@ -2507,7 +2507,7 @@ type Forward struct {
 	DeadLetter bool `protobuf:"varint,4,opt,name=dead_letter,json=deadLetter,proto3" json:"dead_letter,omitempty"`
 	// Hops of the record that published the message.
 	RelayedHops uint64 `protobuf:"varint,5,opt,name=relayed_hops,json=relayedHops,proto3" json:"relayed_hops,omitempty"`
-	// Why the event lacks values of the message, if it does. Needs kind version 5.
+	// Why the event lacks values of the message, if it does.
 	Mismatch      string `protobuf:"bytes,6,opt,name=mismatch,proto3" json:"mismatch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -4012,7 +4012,7 @@ type ReadResponse struct {
 	Revision uint64 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`
 	// For each key, its seq if replaying its history may give better values, or else 0.
 	Replay []uint64 `protobuf:"varint,3,rep,packed,name=replay,proto3" json:"replay,omitempty"`
-	// For each key, the latest event time, or 0 if it has no events. An older release leaves it empty.
+	// For each key, the latest event time, or 0 if it has no events.
 	Newest        []int64 `protobuf:"varint,4,rep,packed,name=newest,proto3" json:"newest,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4081,7 +4081,7 @@ type InspectRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The grain keys.
 	Keys []string `protobuf:"bytes,1,rep,name=keys,proto3" json:"keys,omitempty"`
-	// Asks for newest and seqs. Earlier releases ignore it.
+	// Asks for newest and seqs.
 	WithTimes     bool `protobuf:"varint,2,opt,name=with_times,json=withTimes,proto3" json:"with_times,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

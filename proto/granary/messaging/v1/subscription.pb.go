@@ -749,15 +749,15 @@ type CreateSubscriptionResponse struct {
 	Subscription *Subscription `protobuf:"bytes,1,opt,name=subscription,proto3" json:"subscription,omitempty"`
 	// True if it already existed.
 	Existed bool `protobuf:"varint,2,opt,name=existed,proto3" json:"existed,omitempty"`
-	// True if allowed_consumers is enforced. A node of a release before 0.6.0 accepts that field and ignores it.
+	// True if allowed_consumers is enforced.
 	Restricted bool `protobuf:"varint,3,opt,name=restricted,proto3" json:"restricted,omitempty"`
-	// True if the subscription was created paused. A node of release 0.6.0 or earlier ignores that request.
+	// True if the subscription was created paused.
 	Paused bool `protobuf:"varint,4,opt,name=paused,proto3" json:"paused,omitempty"`
-	// True if decisions get their features. A node of release 0.7.0 or earlier accepts that field and ignores it.
+	// True if decisions get their features.
 	Features bool `protobuf:"varint,5,opt,name=features,proto3" json:"features,omitempty"`
 	// Likely mistakes, such as an event type that has no field in common with the stream's messages.
 	Warnings []string `protobuf:"bytes,6,rep,name=warnings,proto3" json:"warnings,omitempty"`
-	// True if max_silence is set and applies. A node of release 0.7.0 or earlier accepts that field and ignores it.
+	// True if max_silence is set and applies.
 	MaxSilenceApplies bool `protobuf:"varint,7,opt,name=max_silence_applies,json=maxSilenceApplies,proto3" json:"max_silence_applies,omitempty"`
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache

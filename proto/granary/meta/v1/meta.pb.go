@@ -505,27 +505,27 @@ type Command_EndSplit struct {
 }
 
 type Command_SetVersions struct {
-	// set_versions activates versions that every member supports. Needs cluster version 2.
+	// set_versions activates versions that every member supports.
 	SetVersions *SetVersions `protobuf:"bytes,11,opt,name=set_versions,json=setVersions,proto3,oneof"`
 }
 
 type Command_EndBootstrap struct {
-	// end_bootstrap lets the nodes serve clients. Needs cluster version 2.
+	// end_bootstrap lets the nodes serve clients.
 	EndBootstrap *EndBootstrap `protobuf:"bytes,12,opt,name=end_bootstrap,json=endBootstrap,proto3,oneof"`
 }
 
 type Command_CordonNode struct {
-	// cordon_node keeps leaders off a node, or lets them return. Needs cluster version 7.
+	// cordon_node keeps leaders off a node, or lets them return.
 	CordonNode *CordonNode `protobuf:"bytes,13,opt,name=cordon_node,json=cordonNode,proto3,oneof"`
 }
 
 type Command_SetLeaderZones struct {
-	// set_leader_zones chooses the zones that should lead. Needs cluster version 7.
+	// set_leader_zones chooses the zones that should lead.
 	SetLeaderZones *SetLeaderZones `protobuf:"bytes,14,opt,name=set_leader_zones,json=setLeaderZones,proto3,oneof"`
 }
 
 type Command_RecordBackup struct {
-	// record_backup notes a complete backup. Needs cluster version 7.
+	// record_backup notes a complete backup.
 	RecordBackup *RecordBackup `protobuf:"bytes,15,opt,name=record_backup,json=recordBackup,proto3,oneof"`
 }
 
@@ -572,7 +572,7 @@ type Birth struct {
 	Versions *Versions `protobuf:"bytes,6,opt,name=versions,proto3" json:"versions,omitempty"`
 	// bootstrap_voters is how many voters each group needs before the nodes serve clients; 0: they serve at once.
 	BootstrapVoters uint32 `protobuf:"varint,7,opt,name=bootstrap_voters,json=bootstrapVoters,proto3" json:"bootstrap_voters,omitempty"`
-	// splits that the first node's shards have been through, oldest first. Needs cluster version 4.
+	// splits that the first node's shards have been through, oldest first.
 	Splits        []*PastSplit `protobuf:"bytes,8,rep,name=splits,proto3" json:"splits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

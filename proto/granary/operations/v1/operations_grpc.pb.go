@@ -29,7 +29,7 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // OperationsService records where leaders should be, and when the cluster was backed up. ClusterService reports both.
-// The calls can be repeated. They need an unscoped admin role and cluster version 7.
+// The calls can be repeated. They need an unscoped admin role.
 type OperationsServiceClient interface {
 	// CordonNode moves the leaders off a node and keeps them off, or ends that. The node still votes and serves clients.
 	// The call returns before the leaders have moved; use ClusterService.ListNodes to follow progress.
@@ -84,7 +84,7 @@ func (c *operationsServiceClient) RecordBackup(ctx context.Context, in *RecordBa
 // for forward compatibility.
 //
 // OperationsService records where leaders should be, and when the cluster was backed up. ClusterService reports both.
-// The calls can be repeated. They need an unscoped admin role and cluster version 7.
+// The calls can be repeated. They need an unscoped admin role.
 type OperationsServiceServer interface {
 	// CordonNode moves the leaders off a node and keeps them off, or ends that. The node still votes and serves clients.
 	// The call returns before the leaders have moved; use ClusterService.ListNodes to follow progress.

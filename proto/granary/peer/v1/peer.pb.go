@@ -1661,7 +1661,7 @@ type ReportRequest struct {
 	Ails string `protobuf:"bytes,4,opt,name=ails,proto3" json:"ails,omitempty"`
 	// load of the caller.
 	Load *v1.NodeLoad `protobuf:"bytes,5,opt,name=load,proto3" json:"load,omitempty"`
-	// supported versions of the caller; absent means cluster version 1.
+	// supported versions of the caller.
 	Supported *v11.Versions `protobuf:"bytes,6,opt,name=supported,proto3" json:"supported,omitempty"`
 	// tuning of the caller, for display only; absent if it is off.
 	Tuning        *v1.NodeTuning `protobuf:"bytes,7,opt,name=tuning,proto3" json:"tuning,omitempty"`

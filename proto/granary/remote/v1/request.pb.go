@@ -313,7 +313,7 @@ type Publish struct {
 	Types []*EventType `protobuf:"bytes,3,rep,name=types,proto3" json:"types,omitempty"`
 	// events in order.
 	Events []*Event `protobuf:"bytes,4,rep,name=events,proto3" json:"events,omitempty"`
-	// bulk is set if the sender retries until the shard has room. Older nodes ignore it.
+	// bulk is set if the sender retries until the shard has room.
 	Bulk bool `protobuf:"varint,5,opt,name=bulk,proto3" json:"bulk,omitempty"`
 	// The results carry the replies that the turns did not defer.
 	Replies       bool `protobuf:"varint,6,opt,name=replies,proto3" json:"replies,omitempty"`
@@ -904,7 +904,7 @@ type Get struct {
 	// at_time is a past moment by journal time, in Unix microseconds.
 	AtTime int64 `protobuf:"varint,4,opt,name=at_time,json=atTime,proto3" json:"at_time,omitempty"`
 	// known_seq, known_index and known_time repeat seq, index and time of an earlier GetAnswer. If they are still
-	// current, the answer may lack its state. Older leaders ignore them.
+	// current, the answer may lack its state.
 	KnownSeq uint64 `protobuf:"varint,5,opt,name=known_seq,json=knownSeq,proto3" json:"known_seq,omitempty"`
 	// known_index belongs to known_seq.
 	KnownIndex uint64 `protobuf:"varint,6,opt,name=known_index,json=knownIndex,proto3" json:"known_index,omitempty"`

@@ -42,8 +42,8 @@ const (
 type MultiplexServiceClient interface {
 	// Multiplex runs calls concurrently and answers each once, in any order. Each call is authenticated with the
 	// stream's credential, authorized and rate limited as if it came alone. Begin with an empty request and wait for the
-	// first response, because older nodes end the stream with UNIMPLEMENTED. After the client closes its side, the
-	// stream ends when all calls are answered. If it breaks, the outcome of the unanswered calls is unknown.
+	// first response, which has max_calls. After the client closes its side, the stream ends when all calls are answered.
+	// If it breaks, the outcome of the unanswered calls is unknown.
 	Multiplex(context.Context) *connect.BidiStreamForClient[v1.MultiplexRequest, v1.MultiplexResponse]
 }
 
@@ -81,8 +81,8 @@ func (c *multiplexServiceClient) Multiplex(ctx context.Context) *connect.BidiStr
 type MultiplexServiceHandler interface {
 	// Multiplex runs calls concurrently and answers each once, in any order. Each call is authenticated with the
 	// stream's credential, authorized and rate limited as if it came alone. Begin with an empty request and wait for the
-	// first response, because older nodes end the stream with UNIMPLEMENTED. After the client closes its side, the
-	// stream ends when all calls are answered. If it breaks, the outcome of the unanswered calls is unknown.
+	// first response, which has max_calls. After the client closes its side, the stream ends when all calls are answered.
+	// If it breaks, the outcome of the unanswered calls is unknown.
 	Multiplex(context.Context, *connect.BidiStream[v1.MultiplexRequest, v1.MultiplexResponse]) error
 }
 

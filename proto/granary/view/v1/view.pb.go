@@ -350,7 +350,7 @@ type Checkpoint struct {
 	Oldest []*v12.Point `protobuf:"bytes,2,rep,name=oldest,proto3" json:"oldest,omitempty"`
 	// Counters and the watermark.
 	Progress *v1.Progress `protobuf:"bytes,3,opt,name=progress,proto3" json:"progress,omitempty"`
-	// Starts of the closed windows after the watermark, in Unix nanoseconds. Needs cluster version 5.
+	// Starts of the closed windows after the watermark, in Unix nanoseconds.
 	ClosedAhead []int64 `protobuf:"varint,4,rep,packed,name=closed_ahead,json=closedAhead,proto3" json:"closed_ahead,omitempty"`
 	// Needs cluster version 5.
 	Skip          Skip `protobuf:"varint,5,opt,name=skip,proto3,enum=granary.view.v1.Skip" json:"skip,omitempty"`
