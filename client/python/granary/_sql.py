@@ -13,7 +13,7 @@ from datetime import date, datetime
 from decimal import Decimal
 from typing import TYPE_CHECKING, Any
 
-from ._errors import GranaryError, ResourceExhausted, Unavailable, from_status
+from ._errors import Unavailable, from_status
 from ._json import dumps, parse_time
 from ._transport import Request, Transport
 
@@ -88,21 +88,10 @@ async def query(transport: Transport, sql: str, parameters: Parameters, at: date
     named = values.items() if isinstance(values, Mapping) else [("", value) for value in values]
     bound = [{"name": name, "value": _encode(value)} for name, value in named]
     fields, deadline = {"sql": _expand_lists(sql, values), "parameters": bound, "at": at}, transport.deadline(timeout)
-    try:
-        stream = Request(f"{_SERVICE}/StreamQuery", dumps(fields), parse=_parse_events)
-        table: Table = await transport.call(stream, deadline, hedge=False)
-        _warn(table.warnings)
-        return table
-    except GranaryError as error:
-        if error.reason != "STREAM_NEEDS_HTTP2":
-            raise
-    # A node of an earlier release returns only the first rows.
-    unary = Request(f"{_SERVICE}/Query", dumps({**fields, "maxRows": 100_000}))
-    response = await transport.call(unary, deadline, wait=timeout, hedge=False)
-    if response.get("truncated"):
-        message = "this node returns at most 100,000 rows and 3 MiB; narrow the query, or upgrade the node"
-        raise ResourceExhausted(message, "RESULT_TOO_LARGE")
-    return _extend(Table([], []), response)
+    stream = Request(f"{_SERVICE}/StreamQuery", dumps(fields), parse=_parse_events)
+    table: Table = await transport.call(stream, deadline, hedge=False)
+    _warn(table.warnings)
+    return table
 
 
 def _expand_lists(sql: str, parameters: Parameters) -> str:
@@ -146,12 +135,11 @@ def _parse_events(body: bytes) -> Table:
     raise Unavailable("the result of the query ended early", "UNEXPECTED_RESPONSE")
 
 
-def _extend(table: Table, response: Mapping[str, Any]) -> Table:
+def _extend(table: Table, response: Mapping[str, Any]) -> None:
     for column in response.get("columns", ()):
         table.columns.append(Column(column.get("name", ""), column.get("type", "").removeprefix("COLUMN_TYPE_")))
     table.warnings.extend(response.get("warnings", ()))
     table.rows.extend(tuple(map(_decode, table.columns, row["values"])) for row in response.get("rows", ()))
-    return table
 
 
 def _encode(value: object) -> dict[str, object] | None:

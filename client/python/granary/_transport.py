@@ -102,9 +102,9 @@ class Transport:
         """Return the deadline of a call that has one request."""
         return self.deadlines(timeout)()
 
-    async def call(self, request: Request, deadline: float, *, wait: float = 0, hedge: bool = True) -> Any:
+    async def call(self, request: Request, deadline: float, *, hedge: bool = True) -> Any:
         """Send a request under the retry policy, and return the JSON of the response."""
-        return await self.retry(lambda send: send(request), deadline, wait=wait, hedge=hedge)
+        return await self.retry(lambda send: send(request), deadline, hedge=hedge)
 
     async def retry(
         self, attempt: Callable[[Send], Awaitable[T]], deadline: float, *, wait: float = 0, hedge: bool = True

@@ -6,7 +6,7 @@ from uuid import UUID
 
 import numpy
 import pandas
-from mock_node import TestCase, refusal
+from mock_node import TestCase
 
 import granary
 
@@ -38,12 +38,6 @@ class Reads(TestCase):
         self.assertEqual(len(self.client(self.node(EVENTS, EVENTS + END)).sql("")), 2)
         failed = self.node(EVENTS + 'event: error\ndata: {"code": 10}\n\n')
         self.failure(granary.Aborted, self.client(failed).sql, "")
-
-    def test_sql_on_a_node_of_an_earlier_release(self):
-        old = refusal("unimplemented", "STREAM_NEEDS_HTTP2")
-        client = self.client(self.node(old, COLUMNS | ROWS, old, COLUMNS | ROWS | {"truncated": True}))
-        self.assertEqual(client.sql("").rows[0], ROW)
-        self.assertEqual(self.failure(granary.ResourceExhausted, client.sql, "").reason, "RESULT_TOO_LARGE")
 
     def test_features_of_many_keys(self):
         node = self.node(lambda call: {"entities": [{"features": {"k": k}} for k in call.body["keys"]], "version": 1})

@@ -1,5 +1,5 @@
 // SQL parameters and results.
-import { GranaryError, ResourceExhausted, Unavailable } from './errors.js';
+import { Unavailable } from './errors.js';
 import { parseInteger, stringify, stringifyProto } from './json.js';
 import { fromStatus, type Status } from './status.js';
 import type { Call } from './transport.js';
@@ -46,7 +46,6 @@ interface Value {
 }
 
 interface QueryResponse {
-  truncated?: boolean;
   warnings?: string[];
   columns?: Partial<Column>[];
   rows?: { values: Value[] }[];
@@ -60,18 +59,8 @@ export async function query(call: Call, sql: string, parameters: SqlParameters, 
     value: encode(value),
   }));
   const fields = { sql, parameters: bound, at };
-  try {
-    const stream = { path: `${service}/StreamQuery`, body: stringifyProto(fields), parse: parseEvents };
-    return await call.send(stream, { hedge: false });
-  } catch (error) {
-    if (!(error instanceof GranaryError && error.reason === 'STREAM_NEEDS_HTTP2')) throw error;
-  }
-  // A node of an earlier release returns only the first rows, and is silent until then.
-  const request = { path: `${service}/Query`, body: stringifyProto({ ...fields, maxRows: 100_000 }) };
-  const response = await call.send<QueryResponse>(request, { waitMs: defaultTimeoutMs, hedge: false });
-  if (!response.truncated) return extend(new Table([], []), response);
-  const message = 'this node returns at most 100,000 rows and 3 MiB; narrow the query, or upgrade the node';
-  throw new ResourceExhausted(message, 'RESULT_TOO_LARGE');
+  const stream = { path: `${service}/StreamQuery`, body: stringifyProto(fields), parse: parseEvents };
+  return call.send(stream, { hedge: false });
 }
 
 /** Reads server-sent events one by one, because a whole result may be longer than the longest string. */
@@ -86,12 +75,11 @@ function parseEvents(body: Buffer): Table {
   throw new Unavailable('the result of the query ended early', 'UNEXPECTED_RESPONSE');
 }
 
-function extend(table: Table, { columns = [], rows = [], warnings = [] }: QueryResponse): Table {
+function extend(table: Table, { columns = [], rows = [], warnings = [] }: QueryResponse): void {
   table.warnings.push(...warnings);
   warnings.forEach(warnOnce);
   for (const { name = '', type = '' } of columns) table.columns.push({ name, type: type.replace('COLUMN_TYPE_', '') });
   for (const { values } of rows) table.rows.push(values.map((value, i) => decode(table.columns[i]?.type, value)));
-  return table;
 }
 
 const maxRemembered = 1000;

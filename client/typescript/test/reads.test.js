@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Aborted } from '../dist/index.js';
 import { parse, stringify } from '../dist/json.js';
-import { clientOf, refusal, startNode } from './mock-node.js';
+import { clientOf, startNode } from './mock-node.js';
 
 const end = 'event: end\ndata: {}\n\n';
 const types = ['INTEGER', 'UNSIGNED', 'BOOLEAN', 'TIMESTAMP', 'REAL', 'BLOB'];
@@ -47,13 +47,6 @@ test('SQL never returns a part', async (t) => {
   const client = clientOf(await startNode(t, events, events + end, `${events}event: error\ndata: {"code":10}\n\n`));
   assert.equal((await client.sql('')).rows.length, 2);
   await assert.rejects(client.sql(''), Aborted);
-});
-
-test('SQL on a node of an earlier release', async (t) => {
-  const old = refusal('unimplemented', 'STREAM_NEEDS_HTTP2');
-  const client = clientOf(await startNode(t, old, { columns, rows }, old, { columns, rows, truncated: true }));
-  assert.deepEqual((await client.sql('')).rows[0], row);
-  await assert.rejects(client.sql(''), { reason: 'RESULT_TOO_LARGE' });
 });
 
 test('features of many keys', async (t) => {
