@@ -11,7 +11,7 @@ export GOFLAGS := $(caller_goflags) -pgo=off -gcflags=all=-dwarf=false -ldflags=
 build dist bench profile build/walletnode: export GOFLAGS := $(caller_goflags)
 
 # Compilers, linkers and tests have small heaps, and would spend much of their time on GC.
-quick-build install tools test test-core test-long race race-long compat-api build/e2e.test build/dist: export GOGC ?= 400
+quick-build install tools test test-core test-long race race-long compat-api compat build/e2e.test build/dist: export GOGC ?= 400
 
 SEEDS    ?= 1000
 SEED     ?= 1
@@ -178,29 +178,17 @@ build/dist:
 test-dist: build/dist build/e2e.test ## Build and test the archive and Debian package for this machine (needs Linux and dpkg-deb)
 	$(e2e) '^TestDist'
 
-compat := cd internal/testkit/compat && "$(CURDIR)/build/compat.test" -test.timeout=70m -test.parallel=2
-
-.PHONY: build/compat.test
-build/compat.test:
-	$(go_test) -c -tags compat -o $@ ./internal/testkit/compat
+# With -trimpath, the previous release in a temporary directory shares the working tree's unchanged packages.
+compat-api compat: export GOFLAGS += -trimpath
+compat := $(go_test) -tags compat -count=1 -timeout=30m ./internal/testkit/compat
 
 .PHONY: compat-api
-compat-api: build/proto build/compat.test ## Compare the APIs with those of the newest release (needs the git history)
-	$(compat) -test.run 'API$$'
-
-.PHONY: compat-data
-compat-data: build/compat.test ## Test that release's data, and a held upgrade from it
-	$(compat) -test.skip 'API$$|^TestRollingUpgrade$$' -test.v
+compat-api: build/proto ## Check the protobuf messages and the manual's Go names against the previous release (needs the git history)
+	$(compat) -run 'API$$'
 
 .PHONY: compat
-compat: compat-api ## Run both, and a rolling upgrade from that release
-	$(compat) -test.skip 'API$$' -test.v
-
-.PHONY: compat-all
-compat-all: export GRANARY_COMPAT := full
-compat-all: build/proto build/compat.test ## Like compat, for every release
-	$(compat) -test.run 'API$$'
-	$(compat) -test.skip 'API$$' -test.v
+compat: ## Upgrade from the previous release under load, and roll back (needs the git history)
+	$(compat) -skip 'API$$'
 
 .PHONY: walkthrough
 walkthrough: ## Follow docs/reference/kinds.md in an empty directory (downloads Go modules)
@@ -350,7 +338,7 @@ build/proto: tools/renderproto.go tools/gen.mod
 	go run -modfile=tools/gen.mod tools/renderproto.go $@
 	@touch $@
 
-# As go.work, it would also apply to the released sources that the compatibility tests extract below it.
+# As go.work, it would apply to every go command in the clone.
 build/modules.work: go.mod
 	@mkdir -p build && rm -f $@ && $(workspace) go work init $(modules)
 

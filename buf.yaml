@@ -10,5 +10,7 @@ modules:
 lint:
   use: [STANDARD, COMMENTS]
   disallow_comment_ignores: true
+# Stored data, older peers and clients need the binary and JSON encodings, and the methods. The Go API test covers the
+# names of generated code.
 breaking:
-  use: [FILE]
+  use: [WIRE_JSON, FIELD_NO_DELETE, ENUM_VALUE_NO_DELETE, RPC_NO_DELETE, PACKAGE_SERVICE_NO_DELETE]

@@ -5,9 +5,9 @@ package compat
 import (
 	"encoding/json"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/granary-dev/granary/cmd/granary/fleet"
@@ -16,25 +16,26 @@ import (
 
 const reviewService = "granary.review.v1.ReviewService/"
 
-// checkout uses an app with decisions, labels, models, lists and reviews.
+// checkout uses the decisions, labels, models, lists and reviews of testdata/checkout.yaml. It has a history whose
+// answers must not change, and a client that asks for decisions in the shop "live".
 type checkout struct {
 	*cluster
-	old *release
-	// payments has what was sent before the upgrade, and decisions the answers.
-	payments  []string
-	decisions []any
-	// added counts the features that later versions have added.
-	added int
-	// addedModel is the definition of a model that a later version has added.
-	addedModel string
+	payments  []string // the history
+	decisions []any    // of the history
+	answers   object   // what read returned before the upgrade
+	added     int      // the features that later versions have added
+	client    client
+	live      []any // the decisions that the client has received
 }
 
 const (
 	historyPayments = 400 // an eighth are frauds: enough to train a model
 	fraudCents      = 90000
 	// A batch's payments reach a shop in any order. A batch spans less than a day, so that chance makes none of them
-	// very late. TestLateEvents sends such events in a fixed order.
+	// very late.
 	batchHours = 20
+	// The first payment of each burst of the client is large, so the model declines it. It also gets a chargeback.
+	liveBurst = 5
 )
 
 // checkoutTime is an event time of the history, which has a payment each hour.
@@ -42,19 +43,14 @@ func checkoutTime(hour int) string {
 	return time.Date(2020, 1, 1, hour, 0, 0, 0, time.UTC).Format(time.RFC3339)
 }
 
-func jsonText(value any) string {
-	text, _ := json.Marshal(value) // the tests pass only what JSON can hold
-	return string(text)
-}
-
 func payment(id string, hour int, card, shop string, cents int, country string) string {
 	return jsonText(object{"id": id, "at": checkoutTime(hour), "card": card, "shop": shop, "cents": cents,
 		"country": country})
 }
 
-// newCheckout applies the app and trains its model.
-func newCheckout(c *cluster, old *release, n *fleet.Node) *checkout {
-	a := &checkout{cluster: c, old: old}
+// newCheckout applies the app, sends its history and starts the client.
+func newCheckout(c *cluster) *checkout {
+	a, n := &checkout{cluster: c}, c.nodes[0]
 	a.apply(n)
 	var chargebacks []string
 	for i := range historyPayments {
@@ -70,37 +66,34 @@ func newCheckout(c *cluster, old *release, n *fleet.Node) *checkout {
 	}
 	a.send(n, "chargeback", chargebacks...)
 	a.awaitModel(n)
+	a.write(n)
+	testkit.SucceedsSoon(c.t, func() error { // sends between entities may still be in transit
+		earlier := a.answers
+		a.answers = a.read(n)
+		return expect(jsonText(a.answers) == jsonText(earlier), "the answers are still changing")
+	})
+	a.client.start(c.t, a.sendBurst)
 	return a
 }
 
-func (a *checkout) apply(n *fleet.Node) object {
-	source, err := os.ReadFile("testdata/checkout.yaml")
-	must(a.t, err)
-	model, err := os.ReadFile("testdata/model.txt")
-	must(a.t, err)
+func (a *checkout) apply(n *fleet.Node) {
 	var features []string
 	for i := range a.added {
 		features = append(features, fmt.Sprintf("revenue%d: {sum: payment.cents, where: cents > %[1]d}", i))
 	}
-	text := strings.Replace(string(source), "# more features", strings.Join(features, "\n      "), 1)
-	text = strings.Replace(text, "# more models", a.addedModel, 1)
-	return a.retry(n, appService+"ApplyApp",
-		object{"source": text, "files": []object{{"path": "model.txt", "data": model}}})
+	text := strings.Replace(testdata(a.t, "checkout.yaml"), "# more features", strings.Join(features, "\n      "), 1)
+	a.retry(n, appService+"ApplyApp",
+		object{"source": text, "files": []object{{"path": "model.txt", "data": []byte(testdata(a.t, "model.txt"))}}})
 }
 
-func (a *checkout) send(n *fleet.Node, event string, events ...string) []any {
-	a.t.Helper()
-	return a.sendTo(n, "checkout", event, events)
-}
-
-// sendTo returns the decisions. It waits until every entity has a single event. In a batch, that would take a round
+// send returns the decisions. It waits until every entity has a single event. In a batch, that would take a round
 // trip between shards for each one.
-func (c *cluster) sendTo(n *fleet.Node, app, event string, events []string) (decisions []any) {
-	c.t.Helper()
+func (a *checkout) send(n *fleet.Node, event string, events ...string) (decisions []any) {
+	a.t.Helper()
 	for batch := range slices.Chunk(events, 50) {
-		response := c.retry(n, appService+"SendEvents",
-			object{"app": app, "event": event, "events": batch, "waitAll": len(events) == 1, "batchId": batch[0]})
-		must(c.t, expect(response["conflicts"] == nil, "conflicts in %v: %v", batch, response["conflicts"]))
+		response := a.retry(n, appService+"SendEvents",
+			object{"app": "checkout", "event": event, "events": batch, "waitAll": len(events) == 1, "batchId": batch[0]})
+		must(a.t, expect(response["conflicts"] == nil, "conflicts in %v: %v", batch, response["conflicts"]))
 		decided, _ := response["decisions"].([]any)
 		decisions = append(decisions, decided...)
 	}
@@ -134,19 +127,6 @@ func scoreOf(decision object, model string) (value float64) {
 	return value
 }
 
-// finishTraining returns a preview whose scores no due training can change. The API hides a trainer's reminders, but
-// adding a model trains all models of the label at once, which leaves those reminders without new examples.
-func (a *checkout) finishTraining(n *fleet.Node) (preview object) {
-	a.t.Helper()
-	a.addedModel = "added: {learn: fraud}"
-	a.apply(n)
-	testkit.SucceedsSoon(a.t, func() error {
-		preview = a.preview(n)
-		return expect(scoreOf(preview, "added") > 0, "the added model is not trained: %v", preview)
-	})
-	return preview
-}
-
 // decideAll sends a payment for each way to decide, and returns them with their decisions. Their ids end in a suffix.
 func (a *checkout) decideAll(n *fleet.Node, suffix string, hour int) (payments []string, decisions []any) {
 	a.t.Helper()
@@ -166,7 +146,7 @@ func (a *checkout) decideAll(n *fleet.Node, suffix string, hour int) (payments [
 	return payments, decisions
 }
 
-// write adds lists, decisions of both models, a resolved review, and labels that wait for their payments.
+// write adds lists, decisions of both models, a resolved review, and a label that waits for its payment.
 func (a *checkout) write(n *fleet.Node) {
 	a.t.Helper()
 	for key, action := range map[string]string{"stolen": "LIST_ACTION_BLOCK", "trusted": "LIST_ACTION_ALLOW"} {
@@ -177,57 +157,40 @@ func (a *checkout) write(n *fleet.Node) {
 		payments, decisions := a.decideAll(n, suffix, historyPayments+i)
 		a.payments, a.decisions = append(a.payments, payments...), append(a.decisions, decisions...)
 	}
-	a.markReview(n, "imported-1", "STATE_GENUINE")
+	a.retry(n, reviewService+"MarkCase", object{"name": a.reviewOf(n, "imported-1"), "state": "STATE_GENUINE"})
+	a.awaitResponse(n, appService+"ExplainDecision", object{"app": "checkout", "id": "imported-1"},
+		object{"labels": []any{object{}}})
 	a.send(n, "chargeback", jsonText(object{"payment": "early", "at": checkoutTime(historyPayments + 3)}))
 }
 
-func (c *cluster) reviewOf(n *fleet.Node, app, id string) (found object) {
-	c.t.Helper()
-	testkit.SucceedsSoon(c.t, func() error {
-		cases, _ := c.retry(n, reviewService+"ListCases", object{"source": "app/" + app, "key": id})["cases"].([]any)
+// reviewOf returns the name of a payment's review case.
+func (a *checkout) reviewOf(n *fleet.Node, id string) (name any) {
+	a.t.Helper()
+	testkit.SucceedsSoon(a.t, func() error {
+		cases, _ := a.retry(n, reviewService+"ListCases", object{"source": "app/checkout", "key": id})["cases"].([]any)
 		if len(cases) != 1 {
 			return fmt.Errorf("reviews of %s: %v", id, cases)
 		}
-		found = cases[0].(object)
+		name = cases[0].(object)["name"]
 		return nil
 	})
-	return found
+	return name
 }
 
-func (a *checkout) markReview(n *fleet.Node, id, state string) {
+// rows returns the result of a statement, with an object for each row.
+func (a *checkout) rows(n *fleet.Node, statement string) (rows []any) {
 	a.t.Helper()
-	a.retry(n, reviewService+"MarkCase", object{"name": a.reviewOf(n, "checkout", id)["name"], "state": state})
-	a.awaitLabel(n, id, state == "STATE_FRAUD")
-}
-
-func (a *checkout) awaitLabel(n *fleet.Node, id string, want bool) {
-	a.t.Helper()
-	testkit.SucceedsSoon(a.t, func() error {
-		labels, _ := a.retry(n, appService+"ExplainDecision", object{"app": "checkout", "id": id})["labels"].([]any)
-		return expect(len(labels) == 1 && (labels[0].(object)["value"] == true) == want,
-			"labels of %s: %v, want %v", id, labels, want)
-	})
-}
-
-// rows returns the result of a statement as the old release prints it, with an object for each row.
-func (a *checkout) rows(n *fleet.Node, statement string) []any {
-	a.t.Helper()
-	return a.rowsBy(a.old, n, statement)
-}
-
-func (c *cluster) rowsBy(client *release, n *fleet.Node, statement string) (rows []any) {
-	c.t.Helper()
 	var out string
-	testkit.SucceedsSoon(c.t, func() (err error) {
-		out, err = output("", client.binary, "sql", "-o=json", statement, "--target", n.API)
+	testkit.SucceedsSoon(a.t, func() (err error) {
+		out, err = a.tryCLI(n, "sql", "-o=json", statement)
 		return err
 	})
 	for line := range strings.Lines(out) {
 		row := object{}
-		must(c.t, json.Unmarshal([]byte(line), &row))
+		must(a.t, json.Unmarshal([]byte(line), &row))
 		rows = append(rows, row)
 	}
-	must(c.t, expect(len(rows) > 0, "%s: no rows", statement))
+	must(a.t, expect(len(rows) > 0, "%s: no rows", statement))
 	return rows
 }
 
@@ -248,105 +211,21 @@ func (a *checkout) read(n *fleet.Node) object {
 		all["explain "+id] = a.retry(n, appService+"ExplainDecision", object{"app": "checkout", "id": id})
 	}
 	for _, id := range []string{"learnt-1", "imported-1", "imported-2"} {
-		all["review "+id] = a.retry(n, reviewService+"GetCase", object{"name": a.reviewOf(n, "checkout", id)["name"]})
+		all["review "+id] = a.retry(n, reviewService+"GetCase", object{"name": a.reviewOf(n, id)})
 	}
 	for _, table := range []string{"payment", "payment_decisions", "payment_features"} {
 		all[table] = a.rows(n, "SELECT * FROM checkout_"+table+" WHERE shop != 'live' ORDER BY id")
-	}
-	// An unlabelled decline matured as false before edition 2. resume checks that it no longer does.
-	for _, row := range all["payment_features"].([]any) {
-		if id := row.(object)["id"].(string); strings.HasPrefix(id, "learnt") || strings.HasPrefix(id, "block_list") {
-			delete(row.(object), "fraud")
-		}
 	}
 	return all
 }
 
 // expectAnswers compares what read and the retries of all payments return. Responses may have gained members.
-func (a *checkout) expectAnswers(n *fleet.Node, want object) {
+func (a *checkout) expectAnswers(n *fleet.Node) {
 	a.t.Helper()
 	for request, got := range a.read(n) {
-		must(a.t, includesEach(request, got, want[request]))
+		must(a.t, includesEach(request, got, a.answers[request]))
 	}
 	must(a.t, includesEach("retries", a.send(n, "payment", a.payments...), a.decisions))
-}
-
-// includesEach is [includes] with an error that shows only the first differing element of a list.
-func includesEach(what string, got, want any) error {
-	gotList, _ := got.([]any)
-	wantList, _ := want.([]any)
-	for i := range min(len(gotList), len(wantList)) {
-		if !includes(gotList[i], wantList[i]) {
-			return fmt.Errorf("%s[%d]:\n got %v\nwant %v", what, i, gotList[i], wantList[i])
-		}
-	}
-	return expect(includes(got, want), "%s:\n got %.2000s\nwant %.2000s", what, jsonText(got), jsonText(want))
-}
-
-// resume continues after the upgrade what the old release began: models, lists, labels and reviews.
-func (a *checkout) resume(n *fleet.Node) {
-	a.t.Helper()
-	a.retry(n, appService+"ChangeLists", // migrates the entries of the old release
-		object{"app": "checkout", "name": "card", "keys": []string{"nobody"}, "action": "LIST_ACTION_UNLIST"})
-	a.decideAll(n, "-3", historyPayments+2)
-	frauds := a.feature(n, "shop", "s1", "frauds")
-
-	a.send(n, "payment", payment("early", historyPayments+2, "c4", "s1", 1200, "NO"))
-	a.awaitLabel(n, "early", true)
-	for _, id := range []string{"h1", "learnt-1", "learnt-3"} { // approved and declined before, and declined since
-		a.send(n, "chargeback", jsonText(object{"payment": id, "at": checkoutTime(historyPayments + 3)}))
-		a.awaitLabel(n, id, true)
-	}
-	a.markReview(n, "imported-2", "STATE_FRAUD")
-	a.send(n, "fraud_label", jsonText(object{"id": "h16", "value": false}))
-	a.awaitLabel(n, "h16", false)
-	a.awaitFeature(n, "shop", "s1", "frauds", frauds+5-1)
-	testkit.SucceedsSoon(a.t, func() error {
-		review := a.reviewOf(n, "checkout", "learnt-1")
-		return expect(review["state"] == "STATE_FRAUD", "the chargeback has not resolved the review: %v", review)
-	})
-	if a.running[n].atLeast("0.5.0") {
-		a.awaitTotals(n)
-	}
-	if !a.running[n].atLeast("0.4.0") { // rolled back to a release without stops
-		return
-	}
-
-	// A decline of the old release has no mark, but is no evidence either.
-	got := jsonText(a.rows(n, `SELECT stopped, fraud FROM checkout_payment_features
-		WHERE id IN ('allow_list-1', 'block_list-1') ORDER BY id`))
-	must(a.t, expect(got == `[{"fraud":0,"stopped":false},{"fraud":null,"stopped":true}]`, "mature rows: %s", got))
-}
-
-// awaitTotals compares the index of the review queue with the stored cases, most of which the old release opened.
-func (a *checkout) awaitTotals(n *fleet.Node) {
-	a.t.Helper()
-	testkit.SucceedsSoon(a.t, func() error {
-		request := object{"source": "app/checkout", "key": "s1"}
-		cases, _ := a.retry(n, reviewService+"ListCases", request)["cases"].([]any)
-		request["totals"] = true
-		totals := a.retry(n, reviewService+"ListCases", request)["totals"]
-		return expect(len(cases) > 0 && strings.Contains(jsonText(totals), fmt.Sprintf(`"cases":%d,`, len(cases))),
-			"%d cases have the totals %v", len(cases), totals)
-	})
-}
-
-// feature returns the current value of an integer feature.
-func (a *checkout) feature(n *fleet.Node, entity, key, name string) (value int) {
-	a.t.Helper()
-	request := object{"app": "checkout", "entity": entity, "keys": []string{key}, "features": []string{name}}
-	row := a.retry(n, appService+"GetFeatures", request)["rows"].([]any)[0].(object)
-	_, err := fmt.Sscan(fmt.Sprint(row["values"].([]any)[0].(object)["intValue"]), &value)
-	must(a.t, expect(err == nil && row["incomplete"] == nil, "%v: %v", request, row))
-	return value
-}
-
-func (a *checkout) awaitFeature(n *fleet.Node, entity, key, name string, want int) {
-	a.t.Helper()
-	testkit.SucceedsSoon(a.t, func() error {
-		got := a.feature(n, entity, key, name)
-		return expect(got == want, "%s.%s of %s is %d, want %d", entity, name, key, got, want)
-	})
 }
 
 // startBackfill adds a feature, and returns while its backfill has read events and is still pending. That lasts a few
@@ -384,5 +263,53 @@ func (a *checkout) awaitBackfill(n *fleet.Node) {
 			want += p.Cents
 		}
 	}
-	a.awaitFeature(n, "shop", "s1", fmt.Sprint("revenue", a.added-1), want)
+	a.awaitFeature(n, "checkout", "shop", "s1", fmt.Sprint("revenue", a.added-1), want)
+}
+
+func livePayment(i int) string {
+	cents := 1200
+	if i%liveBurst == 0 {
+		cents += fraudCents
+	}
+	return payment(fmt.Sprint("live", i), historyPayments+3, fmt.Sprint("live", i%(2*shards)), "live", cents, "NO")
+}
+
+// sendBurst is a round of the client: concurrent payments, and a chargeback.
+func (a *checkout) sendBurst(round int) {
+	send := func(event, text string) []any {
+		response := a.callAny(appService+"SendEvents",
+			object{"app": "checkout", "event": event, "events": []string{text}, "batchId": text})
+		decisions, _ := response["decisions"].([]any)
+		return decisions
+	}
+	var calls sync.WaitGroup
+	first, decided := round*liveBurst, make([][]any, liveBurst)
+	for i := range decided {
+		calls.Go(func() { decided[i] = send("payment", livePayment(first+i)) })
+	}
+	calls.Wait()
+	a.live = append(a.live, slices.Concat(decided...)...)
+	send("chargeback", jsonText(object{"payment": fmt.Sprint("live", first)}))
+}
+
+// finish stops the client, and checks that each of its payments was decided once and counted once.
+func (a *checkout) finish(n *fleet.Node) {
+	a.t.Helper()
+	rounds := a.client.stop()
+	var payments []string
+	for i := range rounds * liveBurst {
+		payments = append(payments, livePayment(i))
+	}
+	must(a.t, includesEach("retries of the client", a.send(n, "payment", payments...), a.live))
+	for i, decision := range a.live {
+		decision := decision.(object)
+		must(a.t, expect(decision["degraded"] != nil || (decision["rule"] == "learnt") == (i%liveBurst == 0),
+			"the model has misjudged %s: %v", payments[i], decision))
+	}
+	stored := a.rows(n, "SELECT id FROM checkout_payment_decisions WHERE shop = 'live'")
+	must(a.t, expect(len(stored) == len(payments), "%d decisions are stored, want %d", len(stored), len(payments)))
+	a.awaitFeature(n, "checkout", "shop", "live", "payments", len(payments))
+	a.awaitFeature(n, "checkout", "shop", "live", "frauds", rounds)
+	a.expectAnswers(n)
+	a.t.Logf("%d decisions are intact", len(payments))
 }

@@ -1,6 +1,5 @@
-// Package compat tests the working tree against released commits: their data directories, rolling upgrades from them,
-// and their protobuf and Go APIs.
+// Package compat tests the working tree against the previous release: a rolling upgrade with a rollback, the protobuf
+// messages, and the Go names that the release's manual shows. Package frozen tests the data of all releases.
 //
-// The tests have the build tag "compat" and need the git history; `make compat` runs them. They cover the releases that
-// -run names, or else the newest, or all with GRANARY_COMPAT=full. To add a release, list it in release_test.go.
+// The tests have the build tag "compat" and need the git history. `make compat-api compat` runs them.
 package compat

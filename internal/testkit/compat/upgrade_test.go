@@ -3,255 +3,163 @@
 package compat
 
 import (
-	"context"
 	"fmt"
-	"regexp"
+	"os"
+	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
-	"time"
 
 	"github.com/granary-dev/granary/cmd/granary/fleet"
+	"github.com/granary-dev/granary/internal/base/clusterversion"
 	"github.com/granary-dev/granary/internal/testkit"
-	"github.com/granary-dev/granary/loadtest/crowd"
 )
 
+// TestRollingUpgrade takes three nodes to the working tree under a hold, back again, and forward without a hold.
+// Clients run throughout, and nothing that was acknowledged to them may be lost or counted twice.
 func TestRollingUpgrade(t *testing.T) {
-	eachUpgrade(t, func(t *testing.T, old *release) {
-		old.skipUnlessMixes(t)
-		var config []string
-		if old.seals() {
-			config = append(config, "archive: {seal_size: 64KiB}")
-		}
-		c := startCluster(t, old, 3, config...)
-		finishLoad := c.startLoad()
-		useMarket, finishMarket := func(*fleet.Node) {}, func(*fleet.Node) {}
-		if old.edition >= 2 { // before the first sealing, so that its first round is below the floor
-			m := newMarket(c, c.nodes[0])
-			useMarket, finishMarket = m.round, m.finish
-		}
-		checkDepot, finishDepot := func(*fleet.Node) {}, func(*fleet.Node) {}
-		if old.hasCorrections() {
-			d := newDepot(c, c.nodes[0])
-			checkDepot, finishDepot = d.check, d.finish
-		}
-		useKiosk := func(*fleet.Node) {}
-		if old.hasSources() {
-			useKiosk = newKiosk(c, c.nodes[0]).round
-		}
-		useOutlet, finishOutlet := func(*fleet.Node) {}, func(*fleet.Node) {}
-		if old.hasTimers() {
-			o := newOutlet(c, c.nodes[0])
-			o.leavePending(c.nodes[0])
-			useOutlet = o.round
-			finishOutlet = func(n *fleet.Node) {
-				o.finish(n)
-				o.awaitFired(n, "due fired later")
-			}
-		}
-		replace, afterUpgrade := c.replace, func() {}
-		if old.seals() {
-			u := newSealedUpgrade(c, old)
-			replace, afterUpgrade = u.replace, u.finish
-		}
-		var app *appUpgrade
-		if old.hasApps() {
-			app = newAppUpgrade(c, old)
-		}
-		counters := &counters{cluster: c}
-		counters.check(1)
-		for _, step := range []struct {
-			node int
-			to   *release
-		}{{0, current}, {0, old}, {1, current}, {0, current}} {
-			t.Logf("node %d: upgraded=%v", step.node, step.to == current)
-			replace(c.nodes[step.node], step.to)
-			c.awaitReportedVersions()
-			useMarket(c.nodes[step.node])
-			useKiosk(c.nodes[step.node])
-			useOutlet(c.nodes[step.node])
-			checkDepot(c.nodes[step.node])
-			counters.check(1)
-			c.awaitConsistencyChecks()
-			must(t, c.hasVersion(old.clusterVersion))
-		}
-		counters.check(1)
-		if !old.hasCordons() {
-			_, err := output("", current.binary, "node", "cordon", "1", "--target", c.nodes[0].API)
-			must(t, expect(strings.Contains(fmt.Sprint(err), "upgrade every node"), "cordon with an old node: %v", err))
-		}
-		last := c.nodes[2]
-		if old.edition == 1 {
-			c.expectNoNewForms(c.nodes[0], last)
-		}
-		if old.hasApps() {
-			app.expectAnswers(c.nodes[0], app.want)
-			app.startBackfill(last)
-		} else {
-			c.expectNoApps(c.nodes[0])
-		}
+	bank, backups := startBank(t), "file://"+t.TempDir()
+	c := startCluster(t, previous, 3, "archive: {seal_size: 64KiB}", bank.config)
+	first, second, last := c.nodes[0], c.nodes[1], c.nodes[2]
+	counters, messaging, checkout := &counters{cluster: c}, newMessaging(c), newCheckout(c)
+	finishProbes, till := c.startProbes(), newTill(c, bank)
+	clusterVersion := c.retry(first, "ClusterService/Status", object{})["clusterVersion"]
 
-		replace(last, current)
-		testkit.SucceedsSoon(c.t, func() error { return c.hasVersion(current.clusterVersion) })
-		testkit.SucceedsSoon(c.t, func() error { return counters.query(2) })
-		useMarket(last)
-		c.compact(last)
-		afterUpgrade()
-		finishMarket(last)
-		finishDepot(last)
-		useKiosk(last)
-		finishOutlet(last)
-		if old.hasApps() {
-			app.finish(last)
-		} else {
-			c.expectApps(last)
-		}
-		counters.check(2)
+	// step replaces a node's binary, and uses the cluster with the versions that must then be active.
+	step := func(n *fleet.Node, to *release, counterVersion int, clusterVersion any) {
+		t.Logf("%s to %s", n.Name, to.version)
+		c.replace(n, to)
+		c.awaitClusterVersion(clusterVersion)
+		testkit.SucceedsSoon(t, func() error { return counters.query(counterVersion) })
+		messaging.round(n)
+		checkout.client.awaitRound()
+		till.client.awaitRound()
 		c.awaitConsistencyChecks()
+		counters.check(counterVersion)
+	}
+	counters.check(1)
+	c.compact(first)
+	c.cli(first, "backup", "create", backups)
+	c.cli(first, "node", "cordon", second.Name, "--wait")
 
-		if old.clusterVersion < current.clusterVersion {
-			c.expectRefused(c.spare, old)
-			c.stop(last, syscall.SIGTERM)
-			c.expectRefused(last, old)
-			c.start(last, current)
-			c.awaitHealthy()
-			counters.check(2)
-		}
-		finishLoad()
-		c.stopAndVerify()
-	})
+	t.Log("upgrading under a hold")
+	c.cli(first, "upgrade", "hold")
+	step(first, current, 1, clusterVersion)
+	_, err := c.tryCLI(first, "upgrade", "finalize")
+	must(t, expect(strings.Contains(fmt.Sprint(err), "runs another binary"), "finalize with old nodes: %v", err))
+	step(second, current, 1, clusterVersion)
+	step(last, current, 1, clusterVersion)
+	c.expectHeld()
+	c.endCordon(second)
+	c.compact(first)
+	c.cli(first, "backup", "create", backups)
+	backedUp := counters.count
+
+	t.Log("rolling back")
+	checkout.startBackfill(first)
+	for _, n := range c.nodes {
+		step(n, previous, 1, clusterVersion)
+	}
+	checkout.awaitBackfill(first)
+	checkout.expectAnswers(first)
+	c.compact(first)
+
+	t.Log("upgrading without a hold")
+	c.cli(first, "upgrade", "finalize") // ends the hold, and has nothing to activate
+	step(first, current, 1, clusterVersion)
+	step(second, current, 1, clusterVersion)
+	step(last, current, 2, float64(clusterversion.Latest))
+
+	finishProbes()
+	checkout.finish(last)
+	till.finish(last)
+	messaging.drain(last)
+	c.stopAndVerify()
+
+	// A backup does not record the hold, so the working tree activates its versions.
+	for r, counterVersion := range map[*release]int{previous: 1, current: 2} {
+		t.Log("restoring the backup of the held upgrade with", r.version)
+		restored := restoreBackup(t, r, backups)
+		counters.cluster, counters.count, checkout.cluster = restored, backedUp, restored
+		counters.check(counterVersion)
+		checkout.expectAnswers(restored.nodes[0])
+		restored.stopAndVerify()
+	}
 }
 
-// A release at cluster version 1 cannot send an entry above 16 MiB, and the shard stops committing.
-func TestUpgradeRecoversStalledShard(t *testing.T) {
-	eachUpgrade(t, func(t *testing.T, old *release) {
-		if old.clusterVersion > 1 {
-			t.Skip("the release does not stall")
-		}
-		const size = 20 << 20
-		c := startCluster(t, old, 3)
-		counters := &counters{cluster: c}
+// A standalone node has no meta group to record its hold and its active versions.
+func TestHeldStandaloneNode(t *testing.T) {
+	c := startCluster(t, previous, standalone)
+	n, counters, messaging := c.nodes[0], &counters{cluster: c}, newMessaging(c)
+	counters.check(1)
+
+	config, err := os.ReadFile(n.Config)
+	must(t, err)
+	must(t, os.WriteFile(n.Config, append([]byte("hold_upgrade: true\n"), config...), 0o600))
+	c.replace(n, current)
+	must(t, os.WriteFile(n.Config, config, 0o600)) // the hold must outlast the setting
+	c.expectHeld()
+	for _, next := range []*release{previous, current} {
 		counters.check(1)
-		events := []object{event("blob/a", "Append", 1, object{"value": size})}
-		_, err := call(c.nodes[0], "EventService/Publish", object{"events": events})
-		t.Log("large event before the upgrade:", err)
-		testkit.SucceedsSoon(c.t, func() error {
-			logs := c.log(c.nodes[0]) + c.log(c.nodes[1]) + c.log(c.nodes[2])
-			return expect(strings.Contains(logs, "that a link takes"), "the shard did not stall")
-		})
-		for _, n := range c.nodes {
-			c.stop(n, syscall.SIGKILL) // a clean stop would wait for the stalled shard
-			c.start(n, current)
-			c.retry(n, "ClusterService/Status", object{})
-		}
-		c.awaitHealthy()
-		c.publish(c.nodes[0], append(events, event("blob/a", "Append", 2, object{"value": size + 1}))...)
-		testkit.SucceedsSoon(c.t, func() error { return counters.query(2) })
-		counters.check(2)
-		for _, n := range c.nodes {
-			got := c.retry(n, "GrainService/Get", object{"grain": "blob/a", "format": "STATE_FORMAT_JSON"})
-			if state := got["json"].(object)["by"].(string); got["seq"] != "2" || len(state) != size+1 {
-				t.Errorf("%s: %d bytes at seq %v", n.Name, len(state), got["seq"])
-			}
-		}
-		c.stopAndVerify()
-	})
+		messaging.round(n)
+		c.compact(n)
+		c.replace(n, next)
+	}
+	c.expectHeld()
+	counters.check(1)
+
+	out := c.cli(n, "upgrade", "finalize", "-o=json")
+	must(t, expect(strings.Contains(out, `"counter version 2"`), "finalize: %s", out))
+	counters.check(2)
+	messaging.drain(n)
+	c.stopAndVerify()
 }
 
-// startLoad runs clients until finish is called, which checks their history against the grains.
-func (c *cluster) startLoad() (finish func()) {
-	t := c.t
-	conns, err := crowd.DialEach([]string{c.nodes[0].API, c.nodes[1].API, c.nodes[2].API}, 3)
-	must(t, err)
-	options := crowd.Options{Seed: 1, Pause: 100 * time.Millisecond} // two clusters must fit on two cores
-	for _, conn := range conns {
-		options.Conns = append(options.Conns, conn)
-		t.Cleanup(func() { _ = conn.Close() })
-	}
-	clients, err := crowd.New(options)
-	must(t, err)
-	ctx, cancel := context.WithCancel(t.Context())
-	done := make(chan error, 1)
-	go func() { done <- clients.Work(ctx) }()
-	return func() {
-		cancel()
-		must(t, <-done)
-		report, err := clients.Finish(t.Context())
-		must(t, err)
-		must(t, expect(report.Clean() && report.OK > 0, "the ledger is not clean: %+v", report))
-		t.Logf("clean ledger: %d operations acknowledged, %d failed, %d unknown", report.OK, report.Failed, report.Unknown)
-	}
+// restoreBackup returns a standalone node that a release has restored.
+func restoreBackup(t *testing.T, r *release, backups string) *cluster {
+	c := startCluster(t, r, standalone)
+	n := c.nodes[0]
+	c.stop(n)
+	must(t, os.RemoveAll(n.Data))
+	run(t, "", r.binary(), "backup", "verify", backups)
+	run(t, "", r.binary(), "restore", backups, "--data-dir", n.Data)
+	c.start(n, r)
+	c.awaitHealthy()
+	return c
 }
 
-func (c *cluster) hasVersion(want uint32) error {
-	for _, n := range c.nodes {
-		got, _ := c.retry(n, "ClusterService/Status", object{})["clusterVersion"].(float64)
-		if got == 0 && c.running[n].clusterVersion == 1 {
-			continue // it predates the field
-		}
-		if uint32(got) != want {
-			return fmt.Errorf("%s reports cluster version %v, want %d", n.Name, got, want)
-		}
-	}
-	return nil
-}
-
-// awaitReportedVersions also proves that the old nodes have a version to compare with that of their peers.
-func (c *cluster) awaitReportedVersions() {
-	for _, n := range c.nodes {
-		testkit.SucceedsSoon(c.t, func() error {
-			got, want := c.retry(n, "ClusterService/Status", object{})["version"], c.running[n].reportedVersion()
-			return expect(got == want, "%s reports version %v, want %s", n.Name, got, want)
-		})
-	}
-}
-
-var checksMetric = regexp.MustCompile(`(?m)^granary_agreement_checks_total\S* (\d+)$`)
-
-// awaitConsistencyChecks waits for a round of replica comparisons. Their findings are in the logs.
-func (c *cluster) awaitConsistencyChecks() {
-	checks := func() (total int) {
-		for _, n := range c.nodes {
-			metrics, err := readBody(httpClient.Get("http://" + n.API + "/metrics"))
-			must(c.t, err)
-			if m := checksMetric.FindSubmatch(metrics); m != nil {
-				count, _ := strconv.Atoi(string(m[1]))
-				total += count
-			}
-		}
-		return total
-	}
-	before := checks()
-	testkit.SucceedsSoon(c.t, func() error { return expect(checks() > before+shards, "replicas are not being compared") })
-}
-
-// expectRefused starts an outdated release, which must exit with an error that names the cause.
-func (c *cluster) expectRefused(n *fleet.Node, old *release) {
+func (c *cluster) expectHeld() {
 	c.t.Helper()
-	c.start(n, old)
-	how := c.awaitExit(n)
-	reason := regexp.MustCompile(`(?m)^error: .*`).FindString(n.LastWords())
-	c.t.Logf("%s: %s: %s", n.Name, how, reason)
-	if how == "exit status 0" || !regexp.MustCompile(`version|format|newer`).MatchString(reason) {
-		c.t.Errorf("%s was not refused because of its version", n.Name)
+	for _, n := range c.nodes {
+		testkit.SucceedsSoon(c.t, func() error {
+			status, err := c.tryCLI(n, "status")
+			return expect(strings.Contains(status, "counter version 2") && strings.Contains(status, "upgrade finalize"),
+				"%s does not show the hold: %s, %v", n.Name, status, err)
+		})
 	}
 }
 
-var inconsistency = regexp.MustCompile(`.*(replicas differ|quarantine|out of service|suspended).*`)
-
-func (c *cluster) stopAndVerify() {
-	ctx, cancel := context.WithTimeout(c.t.Context(), timeout)
-	defer cancel()
-	if killed := c.fleet.Stop(ctx); len(killed) > 0 {
-		c.t.Errorf("%v did not stop", killed)
-	}
+func (c *cluster) awaitClusterVersion(want any) {
+	c.t.Helper()
 	for _, n := range c.nodes {
-		if line := inconsistency.FindString(c.log(n)); line != "" {
-			c.t.Errorf("%s logged: %s", n.Name, line)
-		}
-		c.verify(n)
+		c.awaitResponse(n, "ClusterService/Status", object{}, object{"clusterVersion": want})
 	}
+}
+
+// endCordon checks that a node is still cordoned, and that it leads again afterwards.
+func (c *cluster) endCordon(n *fleet.Node) {
+	c.t.Helper()
+	await := func(cordoned bool) {
+		testkit.SucceedsSoon(c.t, func() error {
+			nodes := c.retry(n, "ClusterService/ListNodes", object{})["nodes"].([]any)
+			listed := nodes[slices.IndexFunc(nodes, func(node any) bool { return node.(object)["name"] == n.Name })].(object)
+			must(c.t, expect((listed["cordoned"] == true) == cordoned, "want cordoned to be %v: %v", cordoned, listed))
+			return expect((listed["shardsLed"] == nil) == cordoned, "only a cordoned node leads no shard: %v", listed)
+		})
+	}
+	await(true)
+	c.cli(n, "node", "uncordon", n.Name)
+	await(false)
 }
 
 // counters tracks grains of the kind whose version the upgrade raises from 1 to 2.

@@ -1,4 +1,3 @@
-# An app with only the keys that 0.3.0 knows.
 app: checkout
 events:
   payment:
@@ -32,7 +31,6 @@ models:
   own: {learn: fraud, inputs: [cents]}
   wide: {learn: fraud}
   theirs: {file: model.txt}
-  # more models
 decide:
   payment:
     entity: card

@@ -1,9 +1,7 @@
-// This file replaces cmd/granary/main.go in each release and in the working tree, so it uses only the oldest API.
+// This file replaces cmd/granary/main.go in the previous release and in the working tree.
 package main
 
 import (
-	"strings"
-
 	"github.com/granary-dev/granary"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/catalog"
@@ -20,7 +18,6 @@ func counter(version uint64) grains.Handlers[*pb.Reply] {
 			s.Count += version
 			return nil
 		}),
-		grains.On(func(*grains.Turn, *pb.Reply, *pb.Forget) error { panic("dead letter") }),
 		grains.Query(func(_ *grains.View, s *pb.Reply, _ *pb.Question) (*pb.Reply, error) {
 			return &pb.Reply{Value: version, Count: s.Count}, nil
 		}),
@@ -33,11 +30,5 @@ func main() {
 		versioned.Version, versioned.Handlers = 2, counter(2)
 		versioned.Earlier = []grains.Logic[*pb.Reply]{{Version: 1, Handlers: counter(1)}}
 	}
-	blob := grains.Kind[*pb.Reply]{Name: "blob", Version: 1, SnapshotEvery: 1, Handlers: grains.Handlers[*pb.Reply]{
-		grains.On(func(_ *grains.Turn, s *pb.Reply, e *pb.Append) error {
-			s.By = strings.Repeat("x", int(e.Value))
-			return nil
-		}),
-	}}
-	granary.Main(append(catalog.Definitions(), versioned.MustDefine(), blob.MustDefine())...)
+	granary.Main(append(catalog.Definitions(), versioned.MustDefine())...)
 }
