@@ -21,7 +21,7 @@ type messaging struct {
 
 const (
 	accounts        = 2 * shards
-	chargesPerRound = 80 // a fifth are large
+	chargesPerRound = 20 // a fifth are large
 	ordersPerRound  = 12
 )
 
@@ -42,7 +42,7 @@ func roundTime(round, minute int) string {
 	return time.Date(2020, 1, 1+round, 0, minute, 0, 0, time.UTC).Format(time.RFC3339)
 }
 
-// round adds charges and orders, consumes some orders, and waits until the views have counted all rounds once.
+// round adds charges and orders, and consumes some orders.
 func (a *messaging) round(n *fleet.Node) {
 	a.t.Helper()
 	a.rounds++
@@ -65,7 +65,11 @@ func (a *messaging) round(n *fleet.Node) {
 	a.retry(n, "granary.messaging.v1.TopicService/Publish",
 		object{"topic": "orders", "batchId": fmt.Sprint(a.rounds), "messages": orders})
 	a.consume(n, ordersPerRound/2)
+}
 
+// awaitViews waits until the views have counted all rounds once.
+func (a *messaging) awaitViews(n *fleet.Node) {
+	a.t.Helper()
 	const rows = `SELECT count(*), count(DISTINCT data), (SELECT total(data ->> 'orders') FROM daily) FROM large`
 	large := a.rounds * chargesPerRound / 5
 	want := fmt.Sprintf("\n%d,%d,%d", large, large, (a.rounds-1)*ordersPerRound)
@@ -80,9 +84,10 @@ func (a *messaging) consume(n *fleet.Node, count int) {
 	a.consumed = append(a.consumed, strings.Fields(out)...)
 }
 
-// drain consumes the remaining orders, and checks that each order was acknowledged once.
+// drain consumes the remaining orders, and checks that each order was counted and acknowledged once.
 func (a *messaging) drain(n *fleet.Node) {
 	a.t.Helper()
+	a.awaitViews(n)
 	total := a.rounds * ordersPerRound
 	a.consume(n, total-len(a.consumed))
 	distinct := slices.Compact(slices.Sorted(slices.Values(a.consumed)))

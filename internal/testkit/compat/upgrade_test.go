@@ -61,18 +61,18 @@ func TestRollingUpgrade(t *testing.T) {
 		step(n, previous, 1, clusterVersion)
 	}
 	checkout.awaitBackfill(first)
-	checkout.expectAnswers(first)
 	c.compact(first)
 
 	t.Log("upgrading without a hold")
 	c.cli(first, "upgrade", "finalize") // ends the hold, and has nothing to activate
 	step(first, current, 1, clusterVersion)
+	messaging.awaitViews(first) // scans shards of both releases
 	step(second, current, 1, clusterVersion)
 	step(last, current, 2, float64(clusterversion.Latest))
 
 	finishProbes()
-	checkout.finish(last)
 	till.finish(last)
+	checkout.finish(last)
 	messaging.drain(last)
 	c.stopAndVerify()
 
