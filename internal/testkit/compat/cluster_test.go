@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -126,13 +127,27 @@ func (c *cluster) cli(n *fleet.Node, args ...string) string {
 	return out
 }
 
+// awaitSealing waits until the load has made a shard seal more history.
+func (c *cluster) awaitSealing(n *fleet.Node) {
+	c.t.Helper()
+	before := c.floors(n)
+	testkit.Eventually(c.t, "a new segment", func() bool { return !slices.Equal(c.floors(n), before) })
+}
+
+// floors returns the log floor of each shard, or nil for one that has sealed nothing.
+func (c *cluster) floors(n *fleet.Node) (floors []any) {
+	for _, shard := range c.retry(n, "StorageService/GetStorage", object{})["shards"].([]any) {
+		floors = append(floors, shard.(object)["floor"])
+	}
+	return floors
+}
+
 // compact seals the history of every shard.
 func (c *cluster) compact(n *fleet.Node) {
 	c.t.Helper()
 	c.cli(n, "storage", "compact", "--wait")
-	for _, shard := range c.retry(n, "StorageService/GetStorage", object{})["shards"].([]any) {
-		must(c.t, expect(shard.(object)["floor"] != nil, "a shard has sealed nothing: %v", shard))
-	}
+	floors := c.floors(n)
+	must(c.t, expect(!slices.Contains(floors, nil), "a shard has sealed nothing: %v", floors))
 }
 
 func (c *cluster) awaitHealthy() {

@@ -19,7 +19,7 @@ import (
 // Clients run throughout, and nothing that was acknowledged to them may be lost or counted twice.
 func TestRollingUpgrade(t *testing.T) {
 	bank, backups := startBank(t), "file://"+t.TempDir()
-	c := startCluster(t, previous, 3, "archive: {seal_size: 64KiB}", bank.config)
+	c := startCluster(t, previous, 3, "archive: {seal_size: 256KiB}", bank.config)
 	first, second, last := c.nodes[0], c.nodes[1], c.nodes[2]
 	counters, messaging, checkout := &counters{cluster: c}, newMessaging(c), newCheckout(c)
 	finishProbes, till := c.startProbes(), newTill(c, bank)
@@ -38,7 +38,7 @@ func TestRollingUpgrade(t *testing.T) {
 		counters.check(counterVersion)
 	}
 	counters.check(1)
-	c.compact(first)
+	c.awaitSealing(first)
 	c.cli(first, "backup", "create", backups)
 	c.cli(first, "node", "cordon", second.Name, "--wait")
 
@@ -51,7 +51,7 @@ func TestRollingUpgrade(t *testing.T) {
 	step(last, current, 1, clusterVersion)
 	c.expectHeld()
 	c.endCordon(second)
-	c.compact(first)
+	c.awaitSealing(first)
 	c.cli(first, "backup", "create", backups)
 	backedUp := counters.count
 
@@ -61,7 +61,7 @@ func TestRollingUpgrade(t *testing.T) {
 		step(n, previous, 1, clusterVersion)
 	}
 	checkout.awaitBackfill(first)
-	c.compact(first)
+	c.awaitSealing(first)
 
 	t.Log("upgrading without a hold")
 	c.cli(first, "upgrade", "finalize") // ends the hold, and has nothing to activate
@@ -74,6 +74,7 @@ func TestRollingUpgrade(t *testing.T) {
 	till.finish(last)
 	checkout.finish(last)
 	messaging.drain(last)
+	c.compact(last)
 	c.stopAndVerify()
 
 	// A backup does not record the hold, so the working tree activates its versions.
