@@ -2,9 +2,6 @@ package queue
 
 import brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
 
-// FilterVersion is the version of the subscription kind that counts the failures of a filter.
-const FilterVersion = 2
-
 // admitCounting admits scans, and counts the filter's failures that the cursors have passed. So each counts once,
 // although scans overlap and the window may fill up.
 func (s state) admitCounting(scans []*brokerv1.Scan) {

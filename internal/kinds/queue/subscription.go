@@ -11,14 +11,8 @@ import (
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
 
-// RestrictVersion is the version of [SubscriptionKind] from which every node enforces the allowed consumers.
-const RestrictVersion = 3
-
-// MismatchVersion is the version of [SubscriptionKind] that counts the messages which do not fit a kind's event.
-const MismatchVersion = 5
-
 var subscriptionKind = grains.Kind[*brokerv1.Subscription]{
-	Name: SubscriptionKind, Version: MismatchVersion, Doc: "the cursors and leases of a durable subscription",
+	Name: SubscriptionKind, Version: 5, Doc: "the cursors and leases of a durable subscription",
 	SnapshotEvery: 256,
 	Handlers:      subscriptionHandlers(configureV4),
 	Earlier: []grains.Logic[*brokerv1.Subscription]{

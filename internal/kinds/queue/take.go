@@ -7,9 +7,6 @@ import (
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
 )
 
-// AlignVersion is the version of [SubscriptionKind] from which one worker merges all subscriptions of an app.
-const AlignVersion = 4
-
 // configureV4 also records when a subscription was created, and can create it paused.
 func configureV4(t *grains.Turn, s *brokerv1.Subscription, e *brokerv1.Configure) error {
 	if s.Config == nil && e.Config != nil {

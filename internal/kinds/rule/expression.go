@@ -43,7 +43,7 @@ type Expression struct {
 	Weight int64
 	// Matches says that it has a pattern.
 	Matches bool
-	// Extended says that it needs more than standard CEL with mixed arithmetic, which is all that older releases run.
+	// Extended says that it needs more than standard CEL with mixed arithmetic.
 	Extended      bool
 	program       cel.Program
 	slots         map[string]slot

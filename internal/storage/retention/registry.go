@@ -21,24 +21,17 @@ const (
 // Every shard leader reads all policies before each pass.
 const maxPolicies = 10_000
 
-// ClockVersion is the version of [Kind] from which it stores [Clock.Confirmed].
-const ClockVersion = 2
-
-// AppVersion is the version of [Kind] from which every node applies the policies of apps.
-const AppVersion = 3
-
 // Kind stores the policies and the confirmed time. It is part of every binary made by granary.Main, and the gateway
 // hides it. The reply to a [Policy] is the policy that it replaced.
 var Kind = grains.Kind[*retentionv1.Registry]{
 	Name:     kindName,
-	Version:  AppVersion,
+	Version:  3,
 	Doc:      "retention policies",
-	Handlers: grains.Handlers[*retentionv1.Registry]{grains.On(setPolicy), grains.On(confirm)},
-	Earlier: []grains.Logic[*retentionv1.Registry]{
-		{Version: 1, Handlers: grains.Handlers[*retentionv1.Registry]{grains.On(setPolicy)}},
-		{Version: ClockVersion, Handlers: grains.Handlers[*retentionv1.Registry]{grains.On(setPolicy), grains.On(confirm)}},
-	},
+	Handlers: handlers,
+	Earlier:  []grains.Logic[*retentionv1.Registry]{{Version: 1, Handlers: handlers}, {Version: 2, Handlers: handlers}},
 }
+
+var handlers = grains.Handlers[*retentionv1.Registry]{grains.On(setPolicy), grains.On(confirm)}
 
 // confirm ignores the turn's time, because journal time stays ahead after a wrong clock was corrected.
 func confirm(t *grains.Turn, r *retentionv1.Registry, e *retentionv1.Confirm) error {
