@@ -8,9 +8,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/granary-dev/granary/internal/kinds/importlog"
 	importlogv1 "github.com/granary-dev/granary/proto/granary/importlog/v1"
-	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
 // ErrPartlyUndone stops an import of which an undo may have retracted only some rows.
@@ -21,14 +19,10 @@ func partlyUndone(i Import) error {
 }
 
 // identify derives the import's id from its events. A run that resumes another therefore shares its id, and one undo
-// covers both. The id is empty until every node can store it.
+// covers both.
 func identify(ctx context.Context, parts []*part, o Options) (Import, error) {
 	ctx, cancel := context.WithTimeout(ctx, o.RetryFor)
 	defer cancel()
-	log, err := granaryv1.NewKindServiceClient(o.Conn).Describe(ctx, &granaryv1.DescribeRequest{Kind: importlog.Kind.Name})
-	if err != nil || log.GetKind().GetVersion() < importlog.SummaryVersion {
-		return Import{}, err
-	}
 	events := record()
 	for _, p := range parts {
 		events = events.Text(p.scope()).Int(p.plan.checksum)

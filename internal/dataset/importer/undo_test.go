@@ -10,10 +10,6 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/granary-dev/granary/cluster/node"
-	"github.com/granary-dev/granary/internal/kinds/importlog"
-	"github.com/granary-dev/granary/internal/testkit/testapp"
-	"github.com/granary-dev/granary/internal/testkit/testnode"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
@@ -171,20 +167,6 @@ func TestUndoOfLabels(t *testing.T) {
 	f.event = "sale"
 	f.expect(strings.Replace(sales, "s,0", "s,1", 1), counts(5, 0, 0), 3) // none is late for the undone decisions
 	frauds(2)
-}
-
-func TestImportBeforeTheLogHasSummaries(t *testing.T) {
-	t.Parallel()
-	old := importlog.Kind
-	old.Version, old.Handlers, old.Earlier = 1, old.Earlier[0].Handlers, nil
-	s := testnode.Serve(t, node.ProcessOptions{Options: node.Options{Catalog: testapp.Catalog(old.MustDefine())}})
-	f := appFixture{testapp.New(t, s.Conn), s.Conn, "sale"}
-	f.Apply(salesApp)
-	f.expect(threeSales, counts(3, 0, 0), 3)
-	f.expect(threeSales, counts(0, 3, 0), 3)
-	if imports := f.imports(); imports != nil {
-		t.Error(imports)
-	}
 }
 
 // expiredConn reports that an undo has found none of its events.

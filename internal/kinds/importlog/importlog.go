@@ -14,13 +14,10 @@ const (
 	maxFileBytes = 1024
 )
 
-// SummaryVersion is the first version with summaries.
-const SummaryVersion = 2
-
 // Kind is part of every binary made by granary.Main.
 var Kind = grains.Kind[*importlogv1.Batch]{
 	Name:    "granary.import",
-	Version: SummaryVersion,
+	Version: 2,
 	Doc:     "hashes of the rows published by granary import",
 	Handlers: grains.Handlers[*importlogv1.Batch]{grains.On(started), grains.On(finished), grains.Query(read),
 		grains.On(progressed), grains.On(undo)},
