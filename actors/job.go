@@ -47,13 +47,7 @@ type runningJob struct {
 	err         error // of the background work
 }
 
-// JobCost returns the cost of the background work that a read waits for, and whether the read is a [Job].
-func (r *Read) JobCost() (bytes int, ok bool) {
-	work, ok := r.JobWork()
-	return work.Cost, ok
-}
-
-// JobWork is [Read.JobCost] with all of the background work.
+// JobWork returns the background work that a read waits for, and whether the read is a [Job].
 func (r *Read) JobWork() (_ Background, ok bool) {
 	if r.job == nil {
 		return Background{}, false

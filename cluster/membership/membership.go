@@ -25,8 +25,7 @@
 // # What it costs
 //
 // A node sends some dozen packets a second, whatever the size of the cluster. What it says of itself is spread at once when its
-// id changes, and otherwise, if its load is another one, every ten seconds at most: each time is one message of up to 512
-// bytes that every node hears and passes on to some others.
+// id changes, in one message of up to 512 bytes that every node passes on to some others.
 package membership
 
 import (
@@ -43,13 +42,6 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// Load says how busy a node is, told to the others seldom and rounded.
-type Load struct {
-	EventsPerSecond uint32 // that its shards take
-	ShardsLed       uint32 // shards that it leads
-	CPU             uint32 // used, in thousandths of all that it may use
-}
-
 // Membership is this node's part in the gossip, from Start to Close. Its methods may be called from all goroutines, and
 // none of them waits for the network but Close.
 type Membership struct {
@@ -65,7 +57,6 @@ type Membership struct {
 	mu     sync.Mutex
 	view   view
 	self   metadata // what this node says of itself
-	told   Load     // the load in what was last told
 	closed bool
 
 	changes chan struct{} // for the owner: the view is another one
@@ -206,14 +197,6 @@ func (m *Membership) SetLeaving() {
 	signal(m.tell)
 }
 
-// SetLoad says how busy this node is. The others hear it within some ten seconds, if it is another than they know by a
-// tenth or more; so it may be called as often as one likes.
-func (m *Membership) SetLoad(l Load) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.self.load = l
-}
-
 // Close says to the others that this node goes, waits for that to be sent (two seconds at most), gives the port
 // back and ends what was started. Of memberlist's own goroutines one may live on for up to four seconds, if a probe was
 // under way that nobody answered; it touches nothing. Later calls of Close or Kill do nothing.
@@ -249,8 +232,6 @@ func (m *Membership) end(leave bool) error {
 
 // tellAll tells the others what this node says of itself when that is another, and the owner which addresses to remember.
 func (m *Membership) tellAll() {
-	slow := time.NewTicker(m.o.pace.tell)
-	defer slow.Stop()
 	fast := time.NewTicker(m.o.pace.probe)
 	defer fast.Stop()
 	var kept []string
@@ -260,13 +241,6 @@ func (m *Membership) tellAll() {
 			return
 		case <-m.tell:
 			m.update()
-		case <-slow.C:
-			m.mu.Lock()
-			stale := differs(m.told, m.self.load)
-			m.mu.Unlock()
-			if stale {
-				m.update()
-			}
 		case <-fast.C:
 			if m.o.Remember == nil {
 				continue
@@ -284,20 +258,8 @@ func (m *Membership) tellAll() {
 }
 
 func (m *Membership) update() {
-	m.mu.Lock()
-	m.told = m.self.load
-	m.mu.Unlock()
 	// An error says that there was no time to send it as often as it should be. It is on its way.
 	_ = m.list.UpdateNode(2 * m.o.pace.gossip)
-}
-
-// differs says whether a load is worth telling.
-func differs(a, b Load) bool {
-	far := func(a, b uint32) bool {
-		lo, hi := min(a, b), max(a, b)
-		return uint64(hi-lo)*10 > uint64(hi) && hi-lo > 1
-	}
-	return far(a.EventsPerSecond, b.EventsPerSecond) || a.ShardsLed != b.ShardsLed || far(a.CPU, b.CPU)
 }
 
 // beat probes those that memberlist's own probes have not reached of late, and lets the view age.

@@ -28,7 +28,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // hurry is the pace of the tests: about ten times that of a node.
 var hurry = pace{
 	probe: 100 * time.Millisecond, probeTimeout: 50 * time.Millisecond, suspicion: 6, gossip: 20 * time.Millisecond,
-	deadGossip: time.Second, pushPull: 5 * time.Second, stream: time.Second, tell: 200 * time.Millisecond, leave: 300 * time.Millisecond,
+	deadGossip: time.Second, pushPull: 5 * time.Second, stream: time.Second, leave: 300 * time.Millisecond,
 	rejoinSoon: 50 * time.Millisecond, rejoinLost: 200 * time.Millisecond, rejoinIdle: 500 * time.Millisecond,
 	lookup: 300 * time.Millisecond,
 }
@@ -216,7 +216,7 @@ func TestFindEachOther(t *testing.T) {
 	}
 }
 
-// TestSetNode: the others hear of an id, and of load.
+// TestSetNode: the others hear of an id.
 func TestSetNode(t *testing.T) {
 	t.Parallel()
 	a := start(t, options())
@@ -226,10 +226,6 @@ func TestSetNode(t *testing.T) {
 	until(t, a, "the id is heard of", func(all []Member) bool {
 		m := find(all, b.o.Store)
 		return m.Node == 3 && m.Cluster == 5
-	})
-	b.SetLoad(Load{EventsPerSecond: 1000, ShardsLed: 7, CPU: 300})
-	until(t, a, "the load is heard of", func(all []Member) bool {
-		return find(all, b.o.Store).Load == Load{EventsPerSecond: 1000, ShardsLed: 7, CPU: 300}
 	})
 }
 
@@ -439,7 +435,6 @@ func TestEnd(t *testing.T) {
 		all.Wait()
 		_, _ = m.Close(), m.Kill()
 		m.SetNode(1, 2)
-		m.SetLoad(Load{ShardsLed: 1})
 		if n := len(m.Members()); n != 1 {
 			t.Fatalf("%d members", n)
 		}

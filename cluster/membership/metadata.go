@@ -26,7 +26,6 @@ type metadata struct {
 	zone    string
 	version string
 	goarch  string
-	load    Load
 	leaving bool
 	joins   bool
 }
@@ -42,7 +41,6 @@ func (m metadata) encode() []byte {
 	b, err := proto.MarshalOptions{Deterministic: true}.Marshal(&gossipv1.Metadata{
 		Store: store, Epoch: m.epoch, Node: m.node, Cluster: m.cluster,
 		PeerAddress: m.peer, ApiAddress: m.api, Zone: m.zone, Version: m.version, Goarch: m.goarch,
-		Load:    &gossipv1.Load{EventsPerSecond: m.load.EventsPerSecond, ShardsLed: m.load.ShardsLed, Cpu: m.load.CPU},
 		Leaving: m.leaving, Joins: m.joins,
 	})
 	if err != nil {
@@ -51,11 +49,10 @@ func (m metadata) encode() []byte {
 	return b
 }
 
-// fits says whether the metadata will fit whatever id, cluster and load the node comes to have.
+// fits says whether the metadata will fit whatever id and cluster the node comes to have.
 func (m metadata) fits() error {
 	most := m
 	most.node, most.cluster, most.leaving, most.joins = math.MaxUint32, math.MaxUint64, true, true
-	most.load = Load{math.MaxUint32, math.MaxUint32, math.MaxUint32}
 	if n := len(most.encode()); n > maxMetadata {
 		return fmt.Errorf("node metadata is %d bytes, over the limit of %d: shorten the peer address (%d), "+
 			"the API address (%d), the zone (%d) or the version (%d)",
@@ -85,7 +82,6 @@ func decode(b []byte) (metadata, error) {
 	return metadata{
 		store: hex.EncodeToString(p.Store), epoch: p.Epoch, node: p.Node, cluster: p.Cluster,
 		peer: p.PeerAddress, api: p.ApiAddress, zone: p.Zone, version: p.Version, goarch: p.Goarch,
-		load:    Load{EventsPerSecond: p.Load.GetEventsPerSecond(), ShardsLed: p.Load.GetShardsLed(), CPU: p.Load.GetCpu()},
 		leaving: p.Leaving, joins: p.Joins,
 	}, nil
 }

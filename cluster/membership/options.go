@@ -74,7 +74,6 @@ type pace struct {
 	deadGossip   time.Duration // how long the dead get news, too: they may not know that they are
 	pushPull     time.Duration // between two exchanges of all that is known
 	stream       time.Duration // for all that goes over a connection
-	tell         time.Duration // between two looks at whether the load is worth telling
 	leave        time.Duration // for the news that this node leaves
 	rejoinSoon   time.Duration // between two tries to join, the first ones
 	rejoinLost   time.Duration // between the later ones while somebody is missed, or nobody else is there
@@ -84,7 +83,7 @@ type pace struct {
 
 var steady = pace{
 	probe: time.Second, probeTimeout: 500 * time.Millisecond, suspicion: 4, gossip: 200 * time.Millisecond,
-	deadGossip: 30 * time.Second, pushPull: 30 * time.Second, stream: 3 * time.Second, tell: 10 * time.Second,
+	deadGossip: 30 * time.Second, pushPull: 30 * time.Second, stream: 3 * time.Second,
 	leave: time.Second, rejoinSoon: time.Second, rejoinLost: 5 * time.Second, rejoinIdle: 30 * time.Second,
 	lookup: 2 * time.Second,
 }

@@ -232,7 +232,7 @@ func TestBind(t *testing.T) {
 	}
 }
 
-// TestLargestMetadata: what just fits at the start goes out whatever the node's id, cluster and load come to be.
+// TestLargestMetadata: what just fits at the start goes out whatever the node's id and cluster come to be.
 func TestLargestMetadata(t *testing.T) {
 	t.Parallel()
 	o := options()
@@ -244,10 +244,9 @@ func TestLargestMetadata(t *testing.T) {
 	o.Seeds = []string{a.Address()}
 	b := start(t, o)
 	b.SetNode(1<<32-1, 1<<64-1)
-	b.SetLoad(Load{1<<32 - 1, 1<<32 - 1, 1<<32 - 1})
 	until(t, a, "the largest metadata is heard of", func(all []Member) bool {
 		m := find(all, o.Store)
-		return m.Node == 1<<32-1 && m.Cluster == 1<<64-1 && m.Load.CPU == 1<<32-1 && m.Zone == o.Zone
+		return m.Node == 1<<32-1 && m.Cluster == 1<<64-1 && m.Zone == o.Zone
 	})
 }
 
@@ -554,30 +553,4 @@ func many(n int) string {
 		fmt.Fprintf(&b, "%032x\n", i)
 	}
 	return b.String()
-}
-
-// TestAddresses: addresses are read as they were written, and damage is no error.
-func TestAddresses(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "members")
-	if got, err := ReadAddresses(path); err != nil || got != nil {
-		t.Fatal(got, err)
-	}
-	want := []string{"127.0.0.1:7946", "[::1]:7946"}
-	for range 2 {
-		if err := WriteAddresses(path, want); err != nil {
-			t.Fatal(err)
-		}
-		if got, err := ReadAddresses(path); err != nil || !slices.Equal(got, want) {
-			t.Fatal(got, err)
-		}
-	}
-	if err := os.WriteFile(path, []byte("\x00\xff\n127.0.0.1:7946\n:1\nhost:99999\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if got, err := ReadAddresses(path); err != nil || !slices.Equal(got, want[:1]) {
-		t.Fatal(got, err)
-	}
-	if entries, _ := os.ReadDir(filepath.Dir(path)); len(entries) != 1 {
-		t.Fatalf("left over: %v", entries)
-	}
 }

@@ -53,7 +53,6 @@ type Member struct {
 	Zone        string // what fails as one, may be empty
 	Version     string // of Granary
 	GOARCH      string // its processor
-	Load        Load   // how busy it is
 	Leaving     bool   // it is about to go on purpose
 	Joins       bool   // it was started to join a cluster only, and counts while it belongs to none
 
@@ -107,7 +106,7 @@ func (v *view) alive(now time.Time, name, at string, meta metadata, joined bool)
 	l.Store, l.Epoch, l.Node, l.Cluster = meta.store, meta.epoch, meta.node, meta.cluster
 	l.PeerAddress, l.APIAddress = meta.peer, meta.api
 	l.Zone, l.Version, l.GOARCH = meta.zone, meta.version, meta.goarch
-	l.Load, l.Leaving, l.Joins = meta.load, meta.leaving, meta.joins
+	l.Leaving, l.Joins = meta.leaving, meta.joins
 	if joined {
 		l.listed, l.heard = true, now
 		l.become(Alive, now)

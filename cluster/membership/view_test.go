@@ -329,7 +329,6 @@ func TestMetadataRandom(t *testing.T) {
 			store: fmt.Sprintf("%016x%016x", rapid.Uint64().Draw(t, "a"), rapid.Uint64().Draw(t, "b")), epoch: rapid.Uint64Min(1).Draw(t, "epoch"),
 			node: uint64(rapid.Uint32().Draw(t, "node")), cluster: rapid.Uint64().Draw(t, "cluster"),
 			peer: text.Draw(t, "peer"), api: text.Draw(t, "api"), zone: text.Draw(t, "zone"), version: text.Draw(t, "version"), goarch: text.Draw(t, "goarch"),
-			load:    Load{rapid.Uint32().Draw(t, "events"), rapid.Uint32().Draw(t, "led"), rapid.Uint32().Draw(t, "cpu")},
 			leaving: rapid.Bool().Draw(t, "leaving"),
 		}
 		b := want.encode()
@@ -353,7 +352,7 @@ func TestMetadataRandom(t *testing.T) {
 func FuzzMetadata(f *testing.F) {
 	f.Add(metadata{store: folder(1), epoch: 1}.encode())
 	f.Add(metadata{store: folder(1), epoch: 9, node: 3, cluster: 7, peer: "h:1", api: "h:2", zone: "z", version: "1.2.3", goarch: "arm64",
-		load: Load{1, 2, 3}, leaving: true}.encode())
+		leaving: true}.encode())
 	f.Add([]byte{})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		m, err := decode(b)

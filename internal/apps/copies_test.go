@@ -51,8 +51,6 @@ func TestChangeWaitsForEveryLeader(t *testing.T) {
 			}
 		}
 		expect("")
-		other.err = shardcall.ErrUnknownTask
-		expect("")
 		other.err = errors.New("no route")
 		expect("node 2")
 		time.AfterFunc(3*time.Second, func() { other.moved.Store(true) })

@@ -2,7 +2,6 @@ package registry
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -95,7 +94,7 @@ func (r *Registry) lackingNodes(ctx context.Context, grain grains.Ref, changed i
 	ask := func(name string, confirm func() error) {
 		wg.Go(func() {
 			err := confirm()
-			if err != nil && !errors.Is(err, shardcall.ErrUnknownTask) {
+			if err != nil {
 				mu.Lock()
 				defer mu.Unlock()
 				lacking[name] = true

@@ -2,10 +2,7 @@ package admin
 
 import (
 	"context"
-	"errors"
 	"fmt"
-
-	"google.golang.org/grpc/codes"
 
 	"github.com/granary-dev/granary/cluster/transport"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
@@ -51,11 +48,7 @@ func (c *Cluster) RunTask(ctx context.Context, node uint64, name string, request
 	if !ok {
 		return transport.ErrUnlinked
 	}
-	err := c.net.Links.RunTask(ctx, addr, name, request, receive)
-	if r, ok := errors.AsType[*transport.Refusal](err); ok && r.Code == codes.Unimplemented {
-		return shardcall.ErrUnknownTask
-	}
-	return err
+	return c.net.Links.RunTask(ctx, addr, name, request, receive)
 }
 
 // ServeTask implements [transport.TaskControl].

@@ -2,11 +2,7 @@ package shardcall
 
 import (
 	"context"
-	"errors"
 )
-
-// ErrUnknownTask means that a node is of an older release.
-var ErrUnknownTask = errors.New("the node runs no tasks")
 
 // Task is long work that a member does for another. It changes nothing. send is not safe for concurrent use.
 type Task func(ctx context.Context, request []byte, send func(result []byte) error) error
