@@ -38,6 +38,7 @@ type publisher struct {
 	life    *api.Lifecycle
 	port    *port
 	budget  *semaphore.Weighted
+	calls   sync.Pool // not global, because a channel cannot leave the simulated time of a test
 
 	// Attach sets these.
 	guard  *api.Guard
@@ -97,11 +98,14 @@ type call struct {
 	onDone  func(*intake.Part)
 }
 
-var calls = sync.Pool{New: func() any {
-	c := &call{done: make(chan struct{}, 1)}
-	c.onDone = func(*intake.Part) { c.leave(1) }
+func (pub *publisher) newCall() *call {
+	c, reused := pub.calls.Get().(*call)
+	if !reused {
+		c = &call{done: make(chan struct{}, 1)}
+		c.onDone = func(*intake.Part) { c.leave(1) }
+	}
 	return c
-}}
+}
 
 func (c *call) leave(n int) {
 	if c.pending.Add(-int32(n)) == 0 {
@@ -149,7 +153,7 @@ func (pub *publisher) publish(ctx context.Context, in *publishRequest) (*granary
 		return nil, r
 	}
 
-	c := calls.Get().(*call)
+	c := pub.newCall()
 	c.pending.Store(int32(len(group.Parts)) + 1) // one more, so that it does not end while parts are handed out
 	group.OnDone = c.onDone
 	parts := group.Parts
@@ -172,7 +176,7 @@ func (pub *publisher) publish(ctx context.Context, in *publishRequest) (*granary
 		pub.life.Go(func() { pub.finishAbandoned(ctx, c, ticket) })
 		return nil, answer.Routing(context.Cause(ctx))
 	}
-	calls.Put(c)
+	pub.calls.Put(c)
 	out, err := pub.results(group, refused)
 	group.Release()
 	return out, err

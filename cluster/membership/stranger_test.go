@@ -209,7 +209,7 @@ func TestBind(t *testing.T) {
 	if host, _, _ := net.SplitHostPort(a.Address()); host != "127.0.0.1" {
 		t.Errorf("localhost is %s", host)
 	}
-	if at := a.wire.NetTransport.GetAutoBindPort(); fmt.Sprint("127.0.0.1:", at) != a.Address() {
+	if at := a.wire.GetAutoBindPort(); fmt.Sprint("127.0.0.1:", at) != a.Address() {
 		t.Errorf("bound to %d, told of as %s", at, a.Address())
 	}
 	o = options()

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/granary-dev/granary/internal/base/fdlimit"
+	"github.com/granary-dev/granary/internal/base/network"
 )
 
 // maxStreams bounds the connections that others have open here. Each lasts for pace.stream at most.
@@ -20,7 +21,7 @@ var maxStreams = fdlimit.Current().Gossip
 // wire is memberlist's own transport with an end: it knows all connections and closes them when it is shut down, so that
 // nobody waits on one, and takes only so many.
 type wire struct {
-	*memberlist.NetTransport
+	network.Gossip
 	streams chan net.Conn
 	relay   sync.WaitGroup
 	ctx     context.Context // ends when the wire is shut down
@@ -52,7 +53,8 @@ func listen(o Options, lines *log.Logger) (*wire, error) {
 		tries = 10
 	}
 	for range tries {
-		w.NetTransport, err = memberlist.NewNetTransport(&memberlist.NetTransportConfig{BindAddrs: []string{ip}, BindPort: port, Logger: lines})
+		w.Gossip, err = network.ListenGossip(
+			&memberlist.NetTransportConfig{BindAddrs: []string{ip}, BindPort: port, Logger: lines})
 		if err == nil {
 			w.relay.Go(w.accept)
 			return w, nil
@@ -70,7 +72,7 @@ func (w *wire) accept() {
 		select {
 		case <-w.ctx.Done():
 			return
-		case c := <-w.NetTransport.StreamCh():
+		case c := <-w.Gossip.StreamCh():
 			k, err := w.keep(c, true)
 			if err != nil {
 				continue
@@ -95,8 +97,9 @@ func (w *wire) DialTimeout(addr string, timeout time.Duration) (net.Conn, error)
 
 // DialAddressTimeout opens a connection to another.
 func (w *wire) DialAddressTimeout(a memberlist.Address, timeout time.Duration) (net.Conn, error) {
-	d := net.Dialer{Timeout: timeout}
-	c, err := d.DialContext(w.ctx, "tcp", a.Addr)
+	ctx, cancel := context.WithTimeout(w.ctx, timeout)
+	defer cancel()
+	c, err := network.Dial(ctx, a.Addr)
 	if err != nil {
 		return nil, err
 	}
@@ -132,7 +135,7 @@ func (c *conn) Close() error {
 
 // Shutdown gives the port back and closes all connections.
 func (w *wire) Shutdown() error {
-	err := w.NetTransport.Shutdown() // while accept still takes what its listener wants to hand over
+	err := w.Gossip.Shutdown() // while accept still takes what its listener wants to hand over
 	w.cancel()
 	w.relay.Wait()
 	w.mu.Lock()

@@ -24,6 +24,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 
 	"github.com/granary-dev/granary/cluster/transport/frame"
+	"github.com/granary-dev/granary/internal/base/network"
 	peerv1 "github.com/granary-dev/granary/proto/granary/peer/v1"
 )
 
@@ -155,8 +156,11 @@ func New(o Options) (*Transport, error) {
 		o.ServerCredentials = insecure.NewCredentials()
 	}
 	if o.Dial == nil {
-		dialer := &net.Dialer{Timeout: o.Limits.DialTimeout}
-		o.Dial = func(ctx context.Context, addr string) (net.Conn, error) { return dialer.DialContext(ctx, "tcp", addr) }
+		o.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
+			ctx, cancel := context.WithTimeout(ctx, o.Limits.DialTimeout)
+			defer cancel()
+			return network.Dial(ctx, addr)
+		}
 	}
 	t := &Transport{o: o, limits: o.Limits, log: o.Logger, now: o.Now, notify: make(chan struct{}, 1),
 		peers: map[uint64]*peer{}, seen: map[uint64]seen{}, conns: map[string]*pooled{}, complained: map[uint64]string{}}

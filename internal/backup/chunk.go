@@ -26,9 +26,8 @@ var (
 	encoder = sync.OnceValues(func() (*zstd.Encoder, error) {
 		return zstd.NewWriter(nil, zstd.WithEncoderConcurrency(parallelism), zstd.WithWindowSize(chunkBytes))
 	})
-	decoder = sync.OnceValues(func() (*zstd.Decoder, error) {
-		return zstd.NewReader(nil, zstd.WithDecoderMaxMemory(maxChunkBytes))
-	})
+	// The decoder has a channel, which must not belong to one test's synctest bubble. Its options are valid.
+	decoder, _ = zstd.NewReader(nil, zstd.WithDecoderMaxMemory(maxChunkBytes))
 )
 
 // chunker groups pairs into chunks. Boundaries depend on the keys and not on offsets, so a changed or inserted pair
@@ -93,10 +92,7 @@ func (r *Repository) readChunk(ctx context.Context, c Chunk) ([]persistence.Pair
 }
 
 func decodeChunk(data []byte) ([]persistence.Pair, error) {
-	z, err := decoder()
-	if err == nil {
-		data, err = z.DecodeAll(data, nil)
-	}
+	data, err := decoder.DecodeAll(data, nil)
 	if err != nil {
 		return nil, err
 	}

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/connectivity"
 
 	"github.com/granary-dev/granary/client"
+	"github.com/granary-dev/granary/internal/base/network"
 )
 
 // defaultTarget is where `granary dev` listens when not told otherwise.
@@ -119,8 +120,7 @@ func (t *Target) connect(dial func(to string, common []grpc.DialOption) (connect
 }
 
 func (n *Conn) dialContext(ctx context.Context, address string) (net.Conn, error) {
-	var d net.Dialer
-	conn, err := d.DialContext(ctx, "tcp", address)
+	conn, err := network.Dial(ctx, address)
 	if err != nil {
 		n.dialed.Store(&err)
 		return nil, err

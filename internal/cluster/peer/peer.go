@@ -12,7 +12,6 @@ import (
 	"fmt"
 	"log/slog"
 	"math"
-	"net"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -25,6 +24,7 @@ import (
 	"github.com/granary-dev/granary/cluster/transport"
 	"github.com/granary-dev/granary/internal/base/clusterclock"
 	"github.com/granary-dev/granary/internal/base/fdlimit"
+	"github.com/granary-dev/granary/internal/base/network"
 	"github.com/granary-dev/granary/internal/cluster/directory"
 	"github.com/granary-dev/granary/internal/cluster/engine"
 	"github.com/granary-dev/granary/internal/cluster/linkhealth"
@@ -130,7 +130,7 @@ func ParseStoreID(text string) (id placement.StoreID, ok bool) {
 
 // Open opens the peer and gossip ports. Close must follow, also after an error.
 func (n *Network) Open(ctx context.Context, receiver transport.Receiver, control transport.Control) error {
-	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", n.Listen)
+	listener, err := network.Listen(ctx, n.Listen)
 	if err != nil {
 		return fmt.Errorf("cannot listen for other nodes: %w", err)
 	}
