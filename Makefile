@@ -190,6 +190,13 @@ compat-api: build/proto ## Check the protobuf messages and the manual's Go names
 compat: ## Upgrade from the previous release under load, and roll back (needs the git history)
 	$(compat) -skip 'API$$'
 
+.PHONY: freeze
+freeze: ## Record what release RELEASE stores and answers, for `make test` (of the working tree, or of COMMIT)
+	@test -n "$(RELEASE)" || { echo "usage: make freeze RELEASE=X.Y.Z [COMMIT=ID]" >&2; exit 2; }
+	scripts/build-release.sh $(or $(COMMIT),.) internal/testkit/frozen/testdata/main.go build/frozen
+	$(go_test) -count=1 -timeout=30m ./internal/testkit/frozen -run '^TestFreeze$$' \
+		-binary "$(CURDIR)/build/frozen" -release $(RELEASE)
+
 .PHONY: walkthrough
 walkthrough: ## Follow docs/reference/kinds.md in an empty directory (downloads Go modules)
 	GRANARY_WALKTHROUGH=1 $(go_test) -count=1 -timeout=20m -run TestWalkThrough ./e2e
