@@ -104,6 +104,9 @@ func (o *opened) recover() {
 	o.run(o.scenario.Recovered) // nothing has happened twice
 	o.stop()
 	o.verify()
+	if failed := regexp.MustCompile(`.*migration could not.*`).FindString(o.log.String()); failed != "" {
+		o.t.Error(failed) // also of the helper kinds, which the API does not list
+	}
 }
 
 func (o *opened) restart(after time.Duration) {
