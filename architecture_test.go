@@ -124,7 +124,7 @@ var confined = map[string][]string{
 	// The checkers must not share the engine's mistakes.
 	"loadtest/judge": {"loadtest/workload"},
 	"persistence/verify": {"grains", "internal/archive", "internal/base", "internal/segment",
-		"internal/storage/datadir"},
+		"internal/storage/datadir", "internal/storage/private"},
 	// Users' programs link these.
 	"client": {"internal/base", "proto"},
 	"grains": {"internal/kinds/affinity", "internal/kinds/fraud", "internal/kinds/recommend", "internal/kinds/review",

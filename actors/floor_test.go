@@ -37,7 +37,7 @@ func (r *rig) mustDropLog() {
 
 func TestFloorRaisesTheStoreFormat(t *testing.T) {
 	r := newRig(t, cart(1), actors.Config{})
-	r.tell(actors.Folded, "a", "add 1")
+	r.tell(actors.Folded, "a", "size 3000") // too large for a head snapshot, which has format 5
 	if r.mustDropLog(); r.w.store.Identity().Format != 3 {
 		t.Fatal("an earlier release would open the truncated store")
 	}

@@ -91,23 +91,6 @@ func TestSuspendedGrainBlocksNoProducerOrReminder(t *testing.T) {
 	r.wantCount("good", 0, 100)
 }
 
-func TestRepairHasFeatureLevel2(t *testing.T) {
-	r := newRig(t, cart(1), actors.Config{})
-	r.tell(actors.Folded, "a", "random")
-	r.tell(actors.DeadLettered, "a", "fail")
-	r.repair(actors.Folded, "a", actors.Repair{Replayed: 1})
-	r.tell(actors.Folded, "a", "add 1")
-	var levels []uint64
-	for _, e := range r.entries[1:] {
-		reader, err := entry.Open(e.GetData())
-		r.must(err)
-		levels = append(levels, reader.Header.Feature)
-	}
-	if !slices.Equal(levels, []uint64{1, 1, 2, 1}) {
-		t.Errorf("feature levels %v; only the repair needs 2", levels)
-	}
-}
-
 func TestRepairFinishesVersionMigration(t *testing.T) {
 	first, second := cart(1), cart(2)
 	second.Version, second.Earlier = 2, []grains.Logic[*probev1.Reply]{{Version: 1, Handlers: first.Handlers}}

@@ -32,6 +32,7 @@ func RetractOwned(ctx context.Context, conn grpc.ClientConnInterface, app, event
 		all.Retracted = append(all.Retracted, res.Retracted...)
 		all.AlreadyRetracted = append(all.AlreadyRetracted, res.AlreadyRetracted...)
 		all.Unknown = append(all.Unknown, res.Unknown...)
+		all.Events += res.Events
 		all.IncompleteKeys += res.IncompleteKeys
 		all.Actors = slices.Compact(slices.Sorted(slices.Values(append(all.Actors, res.Actors...))))
 		all.MoreActors = all.MoreActors || res.MoreActors

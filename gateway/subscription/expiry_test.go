@@ -24,7 +24,11 @@ func TestExpiryNamesTheOldestPosition(t *testing.T) {
 			s.Expired(shard, expired[i])
 			s.Committed(shard, routing.Place{Lineage: shard, Index: 100, Data: 100})
 		}
-		position = s.Next().Response.GetPosition()
+		action := s.Next()
+		for ; action.Read != 0; action = s.Next() { // the entries that would confirm the timeline have expired
+			s.Took(action.Read, nil, routing.Place{}, &answer.Refusal{Code: codes.OutOfRange})
+		}
+		position = action.Response.GetPosition()
 		for i := range after {
 			after[i] = s.Next().After.Index
 		}

@@ -31,11 +31,28 @@ func timelineOf(t *testing.T, times ...int64) *world {
 	return w
 }
 
-// withoutStamp returns a position in one shard as release 0.1.0 wrote it.
-func withoutStamp(position string) string {
-	b, _ := base64.RawURLEncoding.DecodeString(position)
-	b[0], b = 1, b[:len(b)-8]
-	return base64.RawURLEncoding.EncodeToString(binary.LittleEndian.AppendUint32(b, uint32(xxhash.Sum64(b))))
+// withoutStamps returns a position as release 0.1.0 wrote it.
+func withoutStamps(position string) string {
+	rest, _ := base64.RawURLEncoding.DecodeString(position)
+	old := []byte{1, rest[1]}
+	rest = rest[2:]
+	copyNumber := func() uint64 {
+		number, size := binary.Uvarint(rest)
+		old, rest = append(old, rest[:size]...), rest[size:]
+		return number
+	}
+	name := copyNumber()
+	old, rest = append(old, rest[:name]...), rest[name:]
+	for range copyNumber() {
+		copyNumber() // the lineage
+		copyNumber() // the index
+		if midway := copyNumber()&1 != 0; midway {
+			copyNumber()
+			copyNumber()
+		}
+		rest = rest[4:]
+	}
+	return base64.RawURLEncoding.EncodeToString(binary.LittleEndian.AppendUint32(old, uint32(xxhash.Sum64(old))))
 }
 
 func TestPositionFromALostTimelineIsRefused(t *testing.T) {
@@ -65,7 +82,7 @@ func TestPositionFromALostTimelineIsRefused(t *testing.T) {
 			}
 			cfg.Position, cfg.Beginning = r.position, false
 			if c.oldFormat {
-				cfg.Position = withoutStamp(r.position)
+				cfg.Position = withoutStamps(r.position)
 			}
 			for r = timelineOf(t, c.after...).subscribe(cfg); !r.live && r.step(); {
 			}

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/granary-dev/granary/internal/cluster/versions"
 	"github.com/granary-dev/granary/internal/testkit"
 )
 
@@ -204,5 +205,14 @@ func (o *opened) checkColumnarCopies(frozen map[string]time.Time) {
 	}
 	if kept == 0 && !o.later { // later, the compaction rewrites all segments
 		o.t.Fatalf("none of the release's %d columnar copies is left", len(frozen))
+	}
+}
+
+func TestFloorIsWhatItsReleaseRan(t *testing.T) {
+	floor := versions.FloorOf(kinds)
+	for name, version := range readRecording(t, standalone.path(versions.FloorRelease, ".json")).Kinds {
+		if name != counter.Name && floor[name] != version {
+			t.Errorf("release %s ran version %d of %s, but its floor is %d", versions.FloorRelease, version, name, floor[name])
+		}
 	}
 }
