@@ -15,6 +15,7 @@ var manualTests = map[string]string{
 	"TestMovieLens":    "reads a data set that the repository does not include",
 	"TestHandbook":     "reads a data set that the repository does not include",
 	"TestPlantedChild": "is the child process of TestPlanted",
+	"TestFreeze":       "records a release; `make freeze` runs it",
 }
 
 func isSelected(commands []command, test testFunc) bool {
