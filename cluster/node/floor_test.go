@@ -137,7 +137,7 @@ func TestNewNodeIsRefusedByAClusterBelowTheFloor(t *testing.T) {
 	first := r.change
 	r.change = func(i int, o *ProcessOptions) {
 		first(i, o)
-		o.Cluster.Expect = 1 - i
+		o.Cluster.Seeds, o.Cluster.Expect = r.gossip[:i], 1-i
 	}
 	r.runOld("v0.8.0", 0)
 	r.hold()

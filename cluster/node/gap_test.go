@@ -18,6 +18,7 @@ import (
 	"github.com/granary-dev/granary/internal/kinds/queue"
 	"github.com/granary-dev/granary/internal/storage/retention"
 	messagingv1 "github.com/granary-dev/granary/proto/granary/messaging/v1"
+	retentionv1 "github.com/granary-dev/granary/proto/granary/retention/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -249,14 +250,18 @@ func TestGapWithoutLimitsByAge(t *testing.T) {
 func TestGapBeforeAnUpgrade(t *testing.T) {
 	t.Parallel()
 	released := retention.Kind
-	released.Version, released.Handlers, released.Earlier = 1, released.Earlier[0].Handlers, nil
+	released.Version, released.Earlier = 1, nil
+	released.Handlers = append(released.Handlers[:1:1], // release 0.2.0 did not store the time
+		grains.On(func(*grains.Turn, *retentionv1.Registry, *retentionv1.Confirm) error { return nil }))
+	current := retention.Kind
+	current.Earlier = []grains.Logic[*retentionv1.Registry]{{Version: 1, Handlers: released.Handlers}}
 	for _, outage := range []time.Duration{time.Minute, 40 * oneDay} {
 		t.Run(outage.String(), func(t *testing.T) {
 			c := newAging(t, 1, released.MustDefine())
 			c.fill()
 			c.jump(oneDay) // the policies are old, but the journal is not
 			c.write("new", "x")
-			c.registry = retention.Kind.MustDefine()
+			c.registry = current.MustDefine()
 			c.restartAfter(outage)
 			c.write("new", "xx")
 			c.await("the time is confirmed", func(n *Node) bool {

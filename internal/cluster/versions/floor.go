@@ -90,10 +90,10 @@ func (f Floor) CheckHold(id persistence.Identity, requested bool) error {
 	switch {
 	case !f.exceedsDirectory(id):
 	case id.Active != nil && id.Active.Held:
-		return fmt.Errorf("it holds the versions of a release before %s, which this binary cannot keep, so nothing was "+
+		return fmt.Errorf("it holds the versions of a release before %s, which this binary cannot keep, so no data was "+
 			"changed: start the previous binary, run granary upgrade finalize, and then upgrade again", FloorRelease)
 	case requested:
-		return fmt.Errorf("cannot hold an upgrade from a release before %s, so nothing was changed: stop all nodes, "+
+		return fmt.Errorf("cannot hold an upgrade from a release before %s, so no data was changed: stop all nodes, "+
 			"copy their data directories to keep a way back, and start them without hold_upgrade", FloorRelease)
 	}
 	return nil

@@ -111,7 +111,7 @@ func (l *Local) Open(standalone bool) error {
 	return l.record(next)
 }
 
-// restoredVersions infers the active versions of a backup, which records only its kinds and their fields. It needs l.mu.
+// restoredVersions infers the versions of a backup, which records only its kinds and their fields. It needs l.mu.
 func (l *Local) restoredVersions(recorded map[string][]string) placement.Versions {
 	v := placement.Versions{Cluster: clusterversion.Floor, Kinds: map[string]uint32{}}
 	for _, kind := range l.catalog.Kinds() {
