@@ -71,7 +71,7 @@ linters:
     presets: [std-error-handling]
     rules:
       # Only the pure packages are held to it; `go` statements in them are found by architecture_test.go.
-      - path-except: ^(actors|client/session|cluster/agreement|cluster/placement|cluster/replication|cluster/routing|cluster/transport/frame|gateway/session|gateway/subscription|grains|internal/cluster/archiver|internal/cluster/directory|internal/cluster/expiry|internal/cluster/flow|internal/cluster/leadership|internal/cluster/linkhealth|internal/cluster/lookup|internal/cluster/multiraft|internal/cluster/reconciler|internal/cluster/replica|internal/cluster/split|internal/cluster/tuning|internal/kinds|internal/storage/retention|loadtest/judge|loadtest/workload|persistence/entry)/
+      - path-except: ^(actors|client/session|cluster/replication/agreement|cluster/placement|cluster/replication|cluster/routing|cluster/network/transport/frame|gateway/session|messaging/subscription|grains|cluster/history/archiver|cluster/placement/directory|cluster/history/expiry|cluster/capacity/flow|cluster/placement/leadership|cluster/network/linkhealth|cluster/replication/lookup|cluster/replication/multiraft|cluster/placement/reconciler|cluster/replication/replica|cluster/replication/split|cluster/capacity/tuning|grains|persistence/retention|loadtest/judge|loadtest/workload|internal/entry)/
         linters: [forbidigo]
       - path: _test\.go$
         linters: [forbidigo]

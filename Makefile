@@ -35,12 +35,12 @@ go_test  := go test -vet=off
 
 # One binary has all end-to-end tests that need other programs. `$(e2e) PATTERN` runs some of them.
 e2e_tags := deploy,dist,examples,feast,models,s3,sql
-e2e      := cd e2e && "$(CURDIR)/build/e2e.test" -test.timeout=10m -test.run
+e2e      := cd test/e2e && "$(CURDIR)/build/e2e.test" -test.timeout=10m -test.run
 
 buf := "$$("$(CURDIR)/scripts/tool.sh" buf)"
 
 # In a workspace, the other modules share Granary's compiled packages even with -trimpath.
-modules   := . ./examples/ownkind ./loadtest/peers
+modules   := . ./examples/ownkind ./test/peers
 workspace := GOWORK="$(CURDIR)/build/modules.work"
 
 first_build_notice := [ -e bin/granary ] || echo "The first build takes up to 7 minutes on 2 cores. Later ones take seconds."
@@ -75,7 +75,7 @@ demo-cluster: quick-build ## Run three nodes with sample traffic until Ctrl-C
 test: build/modules.work ## Run the tests of PKG (all), except the long ones
 	scripts/test.sh short $(chosen_packages)
 ifeq ($(chosen_packages),)
-	$(go_test) ./loadtest/sim -run '^(TestSeeds|TestSeveralNodes|TestMessaging)$$' -seed=1 -seeds=1
+	$(go_test) ./test/sim -run '^(TestSeeds|TestSeveralNodes|TestMessaging)$$' -seed=1 -seeds=1
 	$(workspace) $(go_test) ./examples/ownkind/...
 endif
 
@@ -90,7 +90,7 @@ test-long: ## Run all long tests, with the simulation and fault tests, of PKG (a
 # Go links it again only after a change.
 .PHONY: build/e2e.test
 build/e2e.test:
-	$(go_test) -c -tags $(e2e_tags) -o $@ ./e2e
+	$(go_test) -c -tags $(e2e_tags) -o $@ ./test/e2e
 
 .PHONY: test-examples
 test-examples: build/e2e.test ## Test the exported .proto files and the Kafka examples (needs protoc and kcat)
@@ -106,7 +106,7 @@ check-clients: client/typescript/node_modules ## Lint all Python files, and lint
 	cd client/typescript && npm run --silent build && npm run --silent lint
 
 .PHONY: test-clients
-test-clients: check-clients e2e/testdata/senders/node_modules build/e2e.test ## Check and test those clients, the tutorial, and webhooks from the senders' own libraries (needs the same)
+test-clients: check-clients test/e2e/testdata/senders/node_modules build/e2e.test ## Check and test those clients, the tutorial, and webhooks from the senders' own libraries (needs the same)
 	cd client/python && PYTHONPATH=. python3 -B -m unittest discover --quiet -s tests
 	cd client/typescript && npm run --silent test
 	$(e2e) '^Test(Clients|ClientsPage|TimersPage|WorkflowsPage|Tutorial|CheckoutPage|DecisionsPage|Senders)$$'
@@ -127,14 +127,14 @@ test-s3: build/e2e.test ## Test the archive and backups against a local S3 serve
 	$(e2e) '^TestS3'
 
 .PHONY: console
-console: console/node_modules ## Build the web console into internal/api/console/assets (needs npm)
+console: console/node_modules ## Build the web console into gateway/console/assets (needs npm)
 	cd console && npm run --silent build
 
 .PHONY: check-console
 check-console: console/node_modules ## Lint and type-check the console, and check its assets (needs npm)
 	cd console && npm run --silent lint && npm run --silent typecheck
 	cd console && npm run --silent build -- --logLevel warn --outDir ../build/console/assets
-	@diff -rq build/console/assets internal/api/console/assets || { echo "the assets are stale; run make console"; exit 1; }
+	@diff -rq build/console/assets gateway/console/assets || { echo "the assets are stale; run make console"; exit 1; }
 
 .PHONY: test-console
 test-console: console/node_modules $(if $(GRANARY_BINARY),,quick-build) ## Test the console of GRANARY_BINARY (a new build) in a browser (needs npm, chromium, curl)
@@ -144,7 +144,7 @@ test-console: console/node_modules $(if $(GRANARY_BINARY),,quick-build) ## Test 
 smoke-console: console_specs := analyst.spec.ts screens.spec.ts security.spec.ts
 smoke-console: test-console ## Run only the tests that visit each screen, and those of security (needs the same)
 
-console/node_modules client/typescript/node_modules e2e/testdata/senders/node_modules loadtest/peers/restate/node_modules: %/node_modules: %/package-lock.json
+console/node_modules client/typescript/node_modules test/e2e/testdata/senders/node_modules test/peers/restate/node_modules: %/node_modules: %/package-lock.json
 	cd $* && npm ci --ignore-scripts --no-audit --no-fund --loglevel error
 	@touch $@
 
@@ -157,7 +157,7 @@ test-sql: build/e2e.test ## Compare SQL answers and exports with DuckDB's (needs
 test-models: export MODELS_PYTHON := $(CURDIR)/build/model-tools/bin/python
 test-models: build/e2e.test ## Compare imported models with XGBoost and LightGBM, which it installs (needs micromamba)
 	scripts/python-tools.sh model
-	$(go_test) -tags models -count=1 -run '^TestModels' ./internal/kinds/learn/trees
+	$(go_test) -tags models -count=1 -run '^TestModels' ./grains/compute/learn/trees
 	$(e2e) '^TestModels'
 
 .PHONY: test-feast
@@ -180,7 +180,7 @@ test-dist: build/dist build/e2e.test ## Build and test the archive and Debian pa
 
 # With -trimpath, the previous release in a temporary directory shares the working tree's unchanged packages.
 compat-api compat: export GOFLAGS += -trimpath
-compat := $(go_test) -tags compat -count=1 -timeout=30m ./internal/testkit/compat
+compat := $(go_test) -tags compat -count=1 -timeout=30m ./test/compat
 
 .PHONY: compat-api
 compat-api: build/proto ## Check the protobuf messages and the manual's Go names against the previous release (needs the git history)
@@ -193,13 +193,13 @@ compat: ## Upgrade from the previous release under load, and roll back (needs th
 .PHONY: freeze
 freeze: ## Record what release RELEASE stores and answers, for `make test` (of the working tree, or of COMMIT)
 	@test -n "$(RELEASE)" || { echo "usage: make freeze RELEASE=X.Y.Z [COMMIT=ID]" >&2; exit 2; }
-	scripts/build-release.sh $(or $(COMMIT),.) internal/testkit/frozen/testdata/main.go build/frozen
-	$(go_test) -count=1 -timeout=30m ./internal/testkit/frozen -run '^TestFreeze$$' \
+	scripts/build-release.sh $(or $(COMMIT),.) test/frozen/testdata/main.go build/frozen
+	$(go_test) -count=1 -timeout=30m ./test/frozen -run '^TestFreeze$$' \
 		-binary "$(CURDIR)/build/frozen" -release $(RELEASE)
 
 .PHONY: walkthrough
 walkthrough: ## Follow docs/reference/kinds.md in an empty directory (downloads Go modules)
-	GRANARY_WALKTHROUGH=1 $(go_test) -count=1 -timeout=20m -run TestWalkThrough ./e2e
+	GRANARY_WALKTHROUGH=1 $(go_test) -count=1 -timeout=20m -run TestWalkThrough ./test/e2e
 
 .PHONY: race
 race: ## Test nodes, storage, SQL and the client with the race detector (needs a C compiler)
@@ -222,7 +222,7 @@ lint: build/proto build/modules.work ## Run buf lint, gofmt, the checks of line 
 	@unformatted=$$(gofmt -l $$(git ls-files --cached --others --exclude-standard '*.go')); \
 	  if [ -n "$$unformatted" ]; then echo "these files are not formatted; run gofmt -w on them:"; echo "$$unformatted"; exit 1; fi
 	scripts/line-length.sh
-	$(go_test) -count=1 -run '^TestInternalFunctionsAreUsed$$' ./internal/testkit/lint
+	$(go_test) -count=1 -run '^TestInternalFunctionsAreUsed$$' ./test/lint
 	scripts/lint-go.sh --build-tags compat,$(e2e_tags) $(addsuffix /...,$(modules))
 
 .PHONY: portable-math
@@ -250,31 +250,31 @@ fuzz: ## Run each fuzz target for FUZZTIME (10s)
 
 .PHONY: crash
 crash: ## Run the power-cut test with SEEDS (1000) seeds
-	go test ./loadtest/crash -run TestPowerCuts -count=1 -timeout=0 -seeds=$(SEEDS)
+	go test ./test/crash -run TestPowerCuts -count=1 -timeout=0 -seeds=$(SEEDS)
 
 .PHONY: lives
 lives: ## Compare SEEDS (1000) random lives of an app, from SEED (1), with a model; WITHOUT=a,b leaves out operations
-	set -o pipefail; go test ./internal/apps/lives -run TestRandomLives -count=1 -timeout=0 -v -seeds=$(SEEDS) -seed=$(SEED) -without=$(WITHOUT) | grep -v '^ *--- PASS\|^=== '
+	set -o pipefail; go test ./test/lives -run TestRandomLives -count=1 -timeout=0 -v -seeds=$(SEEDS) -seed=$(SEED) -without=$(WITHOUT) | grep -v '^ *--- PASS\|^=== '
 
 .PHONY: sim
 sim: ## Simulate SEEDS (1000) seeds from SEED (1) on NODES (1; 35 means 3 to 5), TIME each (60s; clusters 20s)
-	set -o pipefail; go test ./loadtest/sim -run TestSeeds -count=1 -timeout=0 -v -seeds=$(SEEDS) -seed=$(SEED) -nodes=$(NODES) $(if $(filter file,$(origin TIME)),,-virtual=$(TIME)) | grep -v '^ *--- PASS\|^=== RUN\|, hash '
+	set -o pipefail; go test ./test/sim -run TestSeeds -count=1 -timeout=0 -v -seeds=$(SEEDS) -seed=$(SEED) -nodes=$(NODES) $(if $(filter file,$(origin TIME)),,-virtual=$(TIME)) | grep -v '^ *--- PASS\|^=== RUN\|, hash '
 
 .PHONY: chaos
 chaos: ## Inject faults into NODES (1) real processes for TIME (60s); some faults need root
-	go test ./loadtest/chaos -run TestChaos -count=1 -timeout=0 -v -for=$(TIME) -nodes=$(NODES) $(if $(filter file,$(origin SEED)),,-seed=$(SEED))
+	go test ./test/chaos -run TestChaos -count=1 -timeout=0 -v -for=$(TIME) -nodes=$(NODES) $(if $(filter file,$(origin SEED)),,-seed=$(SEED))
 
 .PHONY: chaos-partial
 chaos-partial: ## Check an app's decisions with bad links and slow nodes (needs root, ip, nft, strace)
-	go test ./loadtest/chaos -run TestPartialFailures -count=1 -timeout=20m -v -partial
+	go test ./test/chaos -run TestPartialFailures -count=1 -timeout=20m -v -partial
 
 .PHONY: failover
 failover: ## Measure failover after ROUNDS (9) node kills, a pause, a partition and a full disk
-	go test ./loadtest/chaos -run TestFailover -count=1 -timeout=0 -v -rounds=$(ROUNDS)
+	go test ./test/chaos -run TestFailover -count=1 -timeout=0 -v -rounds=$(ROUNDS)
 
 .PHONY: mutants
 mutants: ## Check that the tests find deliberately injected bugs
-	go run ./loadtest/mutants
+	go run ./test/mutants
 
 .PHONY: bench
 bench: ## Run the benchmarks of PKG (all) COUNT (5) times
@@ -283,7 +283,7 @@ bench: ## Run the benchmarks of PKG (all) COUNT (5) times
 # The harness is a module of its own, so that Granary does not depend on the peers' drivers.
 .PHONY: build/peers
 build/peers: build/modules.work
-	$(workspace) go build -o $@ ./loadtest/peers
+	$(workspace) go build -o $@ ./test/peers
 
 .PHONY: bench-peers
 bench-peers: build build/peers ## Compare with Redis, PostgreSQL and the bare pipeline (needs both and Linux; ARGS=-help)
@@ -295,19 +295,19 @@ offline := unshare --net --map-root-user sh -c 'ip link set lo up && exec "$$@"'
 # A release build with a wallet in Go.
 .PHONY: build/walletnode
 build/walletnode:
-	go build -pgo=cmd/granary/default.pgo -o $@ ./loadtest/walletnode
+	go build -pgo=cmd/granary/default.pgo -o $@ ./test/walletnode
 
 .PHONY: bench-actors
-bench-actors: build/walletnode build/peers loadtest/peers/restate/node_modules ## Compare scripted actors with Go and Restate (needs npm, ip and Linux; ARGS=-help)
+bench-actors: build/walletnode build/peers test/peers/restate/node_modules ## Compare scripted actors with Go and Restate (needs npm, ip and Linux; ARGS=-help)
 	$(offline) build/peers -granary build/walletnode -workloads actors-cpu,actors-state,actors-http \
 	  -warm-up 5s -for 15s -rounds 2 $(ARGS)
 
 .PHONY: test-peers
 test-peers: quick-build build/modules.work ## Test the benchmark's harness, also against the real servers (needs Redis, PostgreSQL and Linux)
-	$(workspace) $(go_test) ./loadtest/peers -args -granary $(CURDIR)/bin/granary
+	$(workspace) $(go_test) ./test/peers -args -granary $(CURDIR)/bin/granary
 
 .PHONY: smoke-peers
-smoke-peers: quick-build build/peers loadtest/peers/restate/node_modules ## Run some of the benchmark's workloads briefly (needs the same, npm and ip)
+smoke-peers: quick-build build/peers test/peers/restate/node_modules ## Run some of the benchmark's workloads briefly (needs the same, npm and ip)
 	build/peers -workloads streams,callers,authorize -rounds 1 \
 	  -for 100ms -warm-up 0s -keys 500 -out build/smoke-peers
 	build/peers -rounds 1 -for 100ms -keys 500 -events 4000 -out build/smoke-peers \
@@ -319,7 +319,7 @@ smoke-peers: quick-build build/peers loadtest/peers/restate/node_modules ## Run 
 	build/peers -workloads small-million -cards 1000 -rounds 1 -for 100ms -warm-up 0s -out build/smoke-peers
 	build/peers -workloads cluster-callers -shards 4 -history 0 -rounds 1 -for 100ms -warm-up 0s -out build/smoke-peers
 	build/peers -workloads small-background -cards 1000 -for 300ms -out build/smoke-peers
-	go build -o build/smoke-peers/walletnode ./loadtest/walletnode
+	go build -o build/smoke-peers/walletnode ./test/walletnode
 	$(offline) build/peers -granary build/smoke-peers/walletnode -workloads actors-cpu,actors-state,actors-http \
 	  -keys 500 -rounds 1 -for 100ms -warm-up 0s -out build/smoke-peers
 

@@ -116,19 +116,19 @@ func builtinKind(pkg string) bool {
 	if pkg == "grains/portable" { // the SDK's math library
 		return false
 	}
-	return strings.HasPrefix(pkg, "grains/") || within(pkg, "internal/kinds/fraud") || pkg == "internal/kinds/recommend"
+	return strings.HasPrefix(pkg, "grains/") || within(pkg, "grains/account/fraud") || pkg == "grains/product/recommend"
 }
 
 // confined lists all that some packages may import from this module, besides themselves.
 var confined = map[string][]string{
 	// The checkers must not share the engine's mistakes.
 	"loadtest/judge": {"loadtest/workload"},
-	"persistence/verify": {"grains", "internal/archive", "internal/base", "internal/segment",
-		"internal/storage/datadir", "internal/storage/private"},
+	"persistence/verify": {"grains", "persistence/archive", "internal", "persistence/segment",
+		"persistence/datadir", "persistence/private"},
 	// Users' programs link these.
-	"client": {"internal/base", "proto"},
-	"grains": {"internal/kinds/affinity", "internal/kinds/fraud", "internal/kinds/recommend", "internal/kinds/review",
-		"internal/kinds/undo", "proto"},
+	"client": {"internal", "proto"},
+	"grains": {"grains/compute/affinity", "grains/account/fraud", "grains/product/recommend", "grains/system/review",
+		"grains/runtime/undo", "proto"},
 	"proto": {},
 }
 
@@ -186,15 +186,15 @@ func TestCoreDoesNotLinkGRPC(t *testing.T) {
 func TestLayersFindViolations(t *testing.T) {
 	l := readLayers(t)
 	for _, c := range []struct{ from, to, want string }{
-		{"gateway", "internal/broker", ""},
-		{"cluster/routing", "gateway/answer", ""},
-		{"internal/cli/load", "grains/account", ""},
+		{"gateway", "messaging/broker", ""},
+		{"cluster/routing", "cluster/routing/answer", ""},
+		{"cli/load", "grains/account", ""},
 		{"internal/attic", "proto", "is in no layer"},
-		{"internal/cluster/engine", "internal/broker", "(layer 5) imports internal/broker (layer 6)"},
-		{"cluster/routing", "cluster/node", "(layer 5) imports cluster/node (layer 7)"},
+		{"cluster/replication/engine", "messaging/broker", "(layer 5) imports messaging/broker (layer 6)"},
+		{"cluster/routing", "node", "(layer 5) imports node (layer 7)"},
 		{"actors", "grains/account", "links the built-in kind"},
-		{"internal/api/grain", "internal/kinds/fraud/feature", "links the built-in kind"},
-		{"persistence/verify", "persistence/entry", "may import only"},
+		{"gateway/api/grain", "grains/account/fraud/feature", "links the built-in kind"},
+		{"persistence/verify", "internal/entry", "may import only"},
 		{"loadtest/judge", "actors", "may import only"},
 	} {
 		p := goPackage{ImportPath: module + "/" + c.from, Imports: []string{"fmt", module + "/" + c.to}}
@@ -207,9 +207,9 @@ func TestLayersFindViolations(t *testing.T) {
 
 func TestLayersFindIndirectImports(t *testing.T) {
 	p := listPackages(t, "./grains/catalog")[0]
-	p.ImportPath, p.Imports = module+"/internal/broker", nil
+	p.ImportPath, p.Imports = module+"/messaging/broker", nil
 	got := strings.Join(readLayers(t).violations(p), "; ")
-	if want := "links the built-in kind internal/kinds/fraud/feature"; !strings.Contains(got, want) {
+	if want := "links the built-in kind grains/account/fraud/feature"; !strings.Contains(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
@@ -303,12 +303,12 @@ var storedEventRules = []struct {
 }{
 	{`PB\.(Routing|Recheck)\b`, "read stored events with package eventlog", "",
 		// The kinds write the records, and the simulation's checker must not share the reader's mistakes.
-		[]string{"internal/apps/eventlog", "internal/kinds/app", "internal/kinds/app/decided", "loadtest/sim"}},
-	{`PB\.(Event|Ranked|RetractEvent)\{\}`, "use package wire or eventlog", "internal/query", nil},
-	{`pbwire\.(Bytes|Fixed64|Bool)\(`, "add a function to package wire", "internal/query",
-		[]string{"internal/query/scan/extract.go"}}, // it reads an Any
+		[]string{"apps/stored/eventlog", "grains/app", "grains/app/decided", "test/sim"}},
+	{`PB\.(Event|Ranked|RetractEvent)\{\}`, "use package wire or eventlog", "query", nil},
+	{`pbwire\.(Bytes|Fixed64|Bool)\(`, "add a function to package wire", "query",
+		[]string{"cluster/history/scan/extract.go"}}, // it reads an Any
 	{`pbwire\.\w+\(.*\bwire\.(Event|Recheck|Routing)\w+\)`, "add a function to package wire", "", nil},
-	{`[aA]pplied [<>]=? [\w.]*[cC]reated`, "use wire.BelongsTo", "internal", []string{"internal/kinds/app/wire"}},
+	{`[aA]pplied [<>]=? [\w.]*[cC]reated`, "use wire.BelongsTo", "internal", []string{"grains/app/wire"}},
 }
 
 func TestStoredEventsHaveOneReader(t *testing.T) {

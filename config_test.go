@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/granary-dev/granary/cmd/granary/config"
+	"github.com/granary-dev/granary/cli/config"
 	"github.com/granary-dev/granary/gateway"
 )
 

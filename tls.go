@@ -3,9 +3,9 @@ package granary
 import (
 	"context"
 
-	"github.com/granary-dev/granary/cluster/node"
-	"github.com/granary-dev/granary/cmd/granary/commands"
-	"github.com/granary-dev/granary/internal/nodetls"
+	"github.com/granary-dev/granary/cli/commands"
+	"github.com/granary-dev/granary/cluster/network/nodetls"
+	"github.com/granary-dev/granary/node"
 )
 
 // enableTLS loads the node's certificates, if it has any, and reloads them until ctx ends.

@@ -3,9 +3,9 @@ package granary
 import (
 	"context"
 
-	"github.com/granary-dev/granary/cluster/node"
-	"github.com/granary-dev/granary/cmd/granary/commands"
-	"github.com/granary-dev/granary/internal/cluster/tracing"
+	"github.com/granary-dev/granary/cli/commands"
+	"github.com/granary-dev/granary/cluster/telemetry/tracing"
+	"github.com/granary-dev/granary/node"
 )
 
 // serveTraced starts a node, and installs the tracing hooks only if a collector is configured.

@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/internal/entry"
 	"github.com/granary-dev/granary/persistence"
-	"github.com/granary-dev/granary/persistence/entry"
 )
 
 func (r *tieredRig) abandon(s entry.Segment) {

@@ -7,9 +7,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/kinds/undo"
+	"github.com/granary-dev/granary/grains/runtime/undo"
+	"github.com/granary-dev/granary/internal/entry"
 	"github.com/granary-dev/granary/persistence"
-	"github.com/granary-dev/granary/persistence/entry"
 )
 
 // activation is a grain in memory: its state as of its last record, committed or not, and where its records are. It has

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/granary-dev/granary/internal/entry"
 	"github.com/granary-dev/granary/persistence"
-	"github.com/granary-dev/granary/persistence/entry"
 )
 
 // Outcomes that only reads of history have. [Outcomes] does not count them.

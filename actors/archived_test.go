@@ -15,10 +15,10 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/granary-dev/granary/actors"
-	"github.com/granary-dev/granary/internal/archive"
-	"github.com/granary-dev/granary/internal/segment"
+	"github.com/granary-dev/granary/internal/entry"
 	"github.com/granary-dev/granary/persistence"
-	"github.com/granary-dev/granary/persistence/entry"
+	"github.com/granary-dev/granary/persistence/archive"
+	"github.com/granary-dev/granary/persistence/segment"
 )
 
 // hookedStore calls a function before every read.

@@ -2,8 +2,8 @@ package actors
 
 import (
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/entry"
 	"github.com/granary-dev/granary/persistence"
-	"github.com/granary-dev/granary/persistence/entry"
 )
 
 // auditPins bounds the pin keys of a kind that an audit reads.

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/entry"
 	"github.com/granary-dev/granary/persistence"
-	"github.com/granary-dev/granary/persistence/entry"
 )
 
 // searched is among how many of a grain's records the first result of an old duplicate is looked for.

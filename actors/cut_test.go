@@ -9,7 +9,7 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/persistence/entry"
+	"github.com/granary-dev/granary/internal/entry"
 )
 
 // TestRandomCuts raises the version of a kind again and again, in machines that crash with a part of the cut committed, and

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/entry"
 	"github.com/granary-dev/granary/persistence"
-	"github.com/granary-dev/granary/persistence/entry"
 )
 
 // Reasons of tombstones.

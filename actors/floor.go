@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/granary-dev/granary/internal/entry"
 	"github.com/granary-dev/granary/persistence"
-	"github.com/granary-dev/granary/persistence/entry"
 )
 
 const (

@@ -1,7 +1,7 @@
 package actors
 
 import (
-	"github.com/granary-dev/granary/persistence/entry"
+	"github.com/granary-dev/granary/internal/entry"
 )
 
 // maxHeadSnapshot is the largest state that is snapshotted into its grain's head. Listing grains reads every head.

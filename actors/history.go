@@ -7,8 +7,8 @@ import (
 	"math"
 	"slices"
 
+	"github.com/granary-dev/granary/internal/entry"
 	"github.com/granary-dev/granary/persistence"
-	"github.com/granary-dev/granary/persistence/entry"
 )
 
 const (

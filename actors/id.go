@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/entry"
 	"github.com/granary-dev/granary/persistence"
-	"github.com/granary-dev/granary/persistence/entry"
 )
 
 // pendingID is an id that an uncommitted record has used or forgotten.

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/entry"
 	"github.com/granary-dev/granary/persistence"
-	"github.com/granary-dev/granary/persistence/entry"
 )
 
 // indexEntries are the grains that a send has created without an activation: it only computes their head, which is all

@@ -5,7 +5,7 @@ import (
 	"strconv"
 
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/persistence/entry"
+	"github.com/granary-dev/granary/internal/entry"
 )
 
 // readLetter reads a dead letter, also a resolved one below the floor. A settlement never waits for the archive.

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/granary-dev/granary/actors"
-	"github.com/granary-dev/granary/persistence/entry"
+	"github.com/granary-dev/granary/internal/entry"
 )
 
 func TestObserveSeesOwnCommittedRecordsOnce(t *testing.T) {

@@ -5,10 +5,10 @@ import (
 	"math"
 	"slices"
 
-	"github.com/granary-dev/granary/internal/base/retry"
-	"github.com/granary-dev/granary/internal/storage/journal"
+	"github.com/granary-dev/granary/internal/entry"
+	"github.com/granary-dev/granary/internal/retry"
 	"github.com/granary-dev/granary/persistence"
-	"github.com/granary-dev/granary/persistence/entry"
+	"github.com/granary-dev/granary/persistence/journal"
 )
 
 // Limits of what may be under way to one target shard. Beyond them the target is fed from the log again, later.

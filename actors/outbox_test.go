@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/granary-dev/granary/actors"
-	"github.com/granary-dev/granary/persistence/entry"
+	"github.com/granary-dev/granary/internal/entry"
 )
 
 // sender is a world whose shard 1 sent n events to shard 2, whose messages are still on their way.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/granary-dev/granary/internal/entry"
 	"github.com/granary-dev/granary/persistence"
-	"github.com/granary-dev/granary/persistence/entry"
 )
 
 // past collects, during a backward walk, the snapshot and the turns that lead to a grain's state at a moment.

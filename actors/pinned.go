@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/granary-dev/granary/internal/entry"
 	"github.com/granary-dev/granary/persistence"
-	"github.com/granary-dev/granary/persistence/entry"
 )
 
 func (s *Shard) belowFloor(index uint64) bool { return index <= s.index.Floor().Index }

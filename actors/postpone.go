@@ -2,7 +2,7 @@ package actors
 
 import (
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/kinds/postpone"
+	"github.com/granary-dev/granary/grains/runtime/postpone"
 )
 
 var errPostponed = failf(Overloaded, "%w", postpone.Err)

@@ -3,7 +3,7 @@ package actors
 import (
 	"slices"
 
-	"github.com/granary-dev/granary/persistence/entry"
+	"github.com/granary-dev/granary/internal/entry"
 )
 
 // read lets a read take its place: behind all turns that ran before it.

@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"fmt"
 
-	"github.com/granary-dev/granary/internal/kinds/rerun"
-	"github.com/granary-dev/granary/internal/kinds/undo"
+	"github.com/granary-dev/granary/grains/runtime/rerun"
+	"github.com/granary-dev/granary/grains/runtime/undo"
 )
 
 // maxCatchUp is how many newer records a shard applies to a rebuilt state. That many also end a call, during which

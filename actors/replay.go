@@ -7,8 +7,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/kinds/rerun"
-	"github.com/granary-dev/granary/persistence/entry"
+	"github.com/granary-dev/granary/grains/runtime/rerun"
+	"github.com/granary-dev/granary/internal/entry"
 )
 
 // folded reports whether a record is a turn that may have changed the state.

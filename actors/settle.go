@@ -7,8 +7,8 @@ import (
 	"strconv"
 
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/entry"
 	"github.com/granary-dev/granary/persistence"
-	"github.com/granary-dev/granary/persistence/entry"
 )
 
 // RetryHeader is the header of a record that is the second run of a dead letter's event: the seq of that, in decimal.

@@ -10,7 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/granary-dev/granary/actors"
-	"github.com/granary-dev/granary/persistence/entry"
+	"github.com/granary-dev/granary/internal/entry"
 )
 
 // modelLetter is a dead letter as the committed entries have it.

@@ -12,8 +12,8 @@ import (
 
 	"github.com/granary-dev/granary/actors/heat"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/entry"
 	"github.com/granary-dev/granary/persistence"
-	"github.com/granary-dev/granary/persistence/entry"
 )
 
 // Limits of a shard. They are bounds of memory and latency, not tuning knobs.

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/granary-dev/granary/internal/entry"
 	"github.com/granary-dev/granary/persistence"
-	"github.com/granary-dev/granary/persistence/entry"
 )
 
 // Limits of what a leader shares: grains, the entries in which their last records stand, the bytes of all states and of one, and the

@@ -7,8 +7,8 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/entry"
 	"github.com/granary-dev/granary/persistence"
-	"github.com/granary-dev/granary/persistence/entry"
 )
 
 // Split asks a shard that leads to give the grains of its upper half to another shard, from an entry of its journal on. Nobody

@@ -12,8 +12,8 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/internal/entry"
 	"github.com/granary-dev/granary/persistence"
-	"github.com/granary-dev/granary/persistence/entry"
 )
 
 // divisions are the splits of each shard, in order. A map is never changed: machines keep the one that they were told of.

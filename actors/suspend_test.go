@@ -12,7 +12,7 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/persistence/entry"
+	"github.com/granary-dev/granary/internal/entry"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
 )
 

@@ -1,6 +1,6 @@
 package actors
 
-import "github.com/granary-dev/granary/persistence/entry"
+import "github.com/granary-dev/granary/internal/entry"
 
 // Tracer observes the turns of events that carry a trace context. Replayed turns and duplicates are not reported.
 // Shards call it concurrently, and it must not block.

@@ -7,9 +7,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/kinds/postpone"
-	"github.com/granary-dev/granary/internal/kinds/rerun"
-	"github.com/granary-dev/granary/persistence/entry"
+	"github.com/granary-dev/granary/grains/runtime/postpone"
+	"github.com/granary-dev/granary/grains/runtime/rerun"
+	"github.com/granary-dev/granary/internal/entry"
 )
 
 // turnMessage is what an activation receives: one turn to run, and what came of it.

@@ -4,7 +4,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/kinds/undo"
+	"github.com/granary-dev/granary/grains/runtime/undo"
 )
 
 // A rejection leaves the state as it was, in the cheapest of three ways (docs/adr/0054-rejections.md): a tiny state is

@@ -13,9 +13,9 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/base/actorsystem"
+	"github.com/granary-dev/granary/internal/actorsystem"
+	"github.com/granary-dev/granary/internal/entry"
 	"github.com/granary-dev/granary/persistence"
-	"github.com/granary-dev/granary/persistence/entry"
 )
 
 // failer is what a world needs of testing.T and rapid.T.
@@ -457,7 +457,7 @@ func (w *world) hand(p packet) {
 	}
 	r := w.shards[p.to-1]
 	if in, ok := p.what.(*actors.Inbound); ok && r.failed != nil {
-		w.net = append(w.net, packet{r.id, p.from, &actors.Ack{From: r.id, To: p.from, Lineage: in.Lineage, Refused: true}}) // as cluster/node does
+		w.net = append(w.net, packet{r.id, p.from, &actors.Ack{From: r.id, To: p.from, Lineage: in.Lineage, Refused: true}}) // as node does
 	}
 	r.step(p.what)
 	r.idle()

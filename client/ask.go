@@ -14,8 +14,8 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/granary-dev/granary/internal/base/retry"
-	"github.com/granary-dev/granary/internal/base/rpcretry"
+	"github.com/granary-dev/granary/internal/retry"
+	"github.com/granary-dev/granary/internal/rpcretry"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 

@@ -9,8 +9,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/granary-dev/granary/internal/base/defaults"
-	"github.com/granary-dev/granary/internal/base/retry"
+	"github.com/granary-dev/granary/internal/defaults"
+	"github.com/granary-dev/granary/internal/retry"
 )
 
 const attemptTimeout = 30 * time.Second

@@ -15,11 +15,11 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/granary-dev/granary/internal/testkit"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
+	"github.com/granary-dev/granary/test/testkit"
 )
 
-// TestGrainHash: these values are what clients of all languages rely on; cluster/node compares them with the server's.
+// TestGrainHash: these values are what clients of all languages rely on; node compares them with the server's.
 func TestGrainHash(t *testing.T) {
 	for _, g := range []struct {
 		kind, key string

@@ -11,8 +11,8 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/granary-dev/granary/internal/base/defaults"
-	"github.com/granary-dev/granary/internal/base/rpcretry"
+	"github.com/granary-dev/granary/internal/defaults"
+	"github.com/granary-dev/granary/internal/rpcretry"
 	messagingv1 "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
 

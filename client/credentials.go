@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 
-	"github.com/granary-dev/granary/internal/base/certs"
+	"github.com/granary-dev/granary/internal/certs"
 )
 
 // Credentials say how a client verifies nodes and identifies itself. The zero value is anonymous plaintext.

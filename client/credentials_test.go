@@ -15,7 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/granary-dev/granary/internal/base/certs"
+	"github.com/granary-dev/granary/internal/certs"
 )
 
 func TestInvalidCredentials(t *testing.T) {

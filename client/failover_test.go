@@ -19,7 +19,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/anypb"
 
-	"github.com/granary-dev/granary/internal/appstream"
+	"github.com/granary-dev/granary/client/appstream"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )

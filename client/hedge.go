@@ -11,8 +11,8 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/granary-dev/granary/internal/base/retry"
-	"github.com/granary-dev/granary/internal/base/rpcretry"
+	"github.com/granary-dev/granary/internal/retry"
+	"github.com/granary-dev/granary/internal/rpcretry"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	messagingv1 "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"

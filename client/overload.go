@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/stats"
 	"google.golang.org/grpc/status"
 
-	"github.com/granary-dev/granary/internal/base/rpcretry"
+	"github.com/granary-dev/granary/internal/rpcretry"
 )
 
 // Overloaded returns the entity, such as "device", or the type of actor whose key takes more than its share of an

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/client/session"
-	"github.com/granary-dev/granary/internal/base/defaults"
+	"github.com/granary-dev/granary/internal/defaults"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 	"google.golang.org/grpc"
 )

@@ -18,7 +18,7 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/status"
 
-	"github.com/granary-dev/granary/internal/base/certs"
+	"github.com/granary-dev/granary/internal/certs"
 )
 
 // maxToken leaves room for other headers within a node's default limit.

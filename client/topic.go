@@ -9,7 +9,7 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/granary-dev/granary/internal/base/defaults"
+	"github.com/granary-dev/granary/internal/defaults"
 	messagingv1 "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
 

@@ -9,7 +9,7 @@ export default defineConfig(({ command }) => ({
   plugins: [svelte()],
   server: { proxy: { '/granary.': node, '/v1/': node }, fs: { allow: ['.', '../examples/apps'] } },
   build: {
-    outDir: '../internal/api/console/assets',
+    outDir: '../gateway/console/assets',
     emptyOutDir: true,
     target: ['chrome123', 'firefox124', 'safari17.5'],
     modulePreload: false,

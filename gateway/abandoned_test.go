@@ -13,17 +13,17 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/granary-dev/granary/actors"
-	clusternode "github.com/granary-dev/granary/cluster/node"
+	"github.com/granary-dev/granary/cluster/capacity/flow"
 	"github.com/granary-dev/granary/cluster/routing"
+	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/gateway"
-	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/internal/base/problem"
-	"github.com/granary-dev/granary/internal/base/retry"
-	"github.com/granary-dev/granary/internal/cluster/flow"
-	"github.com/granary-dev/granary/internal/testkit"
-	"github.com/granary-dev/granary/internal/testkit/testapp"
-	"github.com/granary-dev/granary/internal/testkit/testnode"
+	"github.com/granary-dev/granary/internal/problem"
+	"github.com/granary-dev/granary/internal/retry"
+	clusternode "github.com/granary-dev/granary/node"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	"github.com/granary-dev/granary/test/testkit"
+	"github.com/granary-dev/granary/test/testkit/testapp"
+	"github.com/granary-dev/granary/test/testkit/testnode"
 )
 
 // stallingRouter holds the next batch back once stalls is set.

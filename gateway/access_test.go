@@ -16,7 +16,7 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	"github.com/granary-dev/granary/gateway"
-	"github.com/granary-dev/granary/internal/base/certs"
+	"github.com/granary-dev/granary/internal/certs"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 

@@ -5,13 +5,13 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/internal/kinds/app/actor"
-	"github.com/granary-dev/granary/internal/query/sql"
-	"github.com/granary-dev/granary/internal/testkit"
-	"github.com/granary-dev/granary/internal/testkit/testapp"
+	"github.com/granary-dev/granary/cluster/routing/answer"
+	"github.com/granary-dev/granary/grains/app/actor"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
+	"github.com/granary-dev/granary/query/sql"
+	"github.com/granary-dev/granary/test/testkit"
+	"github.com/granary-dev/granary/test/testkit/testapp"
 )
 
 // startBoxes gives the actor box/ada of the apps bank and bank2 a timer and two dead letters.

@@ -7,12 +7,12 @@ import (
 
 	"google.golang.org/grpc/codes"
 
-	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/internal/base/excerpt"
-	"github.com/granary-dev/granary/internal/base/problem"
-	"github.com/granary-dev/granary/internal/base/retry"
-	"github.com/granary-dev/granary/internal/cluster/flow"
-	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/cluster/capacity/flow"
+	"github.com/granary-dev/granary/cluster/routing/answer"
+	"github.com/granary-dev/granary/grains/app/plan"
+	"github.com/granary-dev/granary/internal/excerpt"
+	"github.com/granary-dev/granary/internal/problem"
+	"github.com/granary-dev/granary/internal/retry"
 )
 
 // shedCall refuses a call before its events are parsed, if its caller has left or admitCall would refuse it.

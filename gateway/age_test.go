@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/peer"
 
 	"github.com/granary-dev/granary/gateway"
-	"github.com/granary-dev/granary/internal/testkit"
+	"github.com/granary-dev/granary/test/testkit"
 )
 
 func TestMaxConnectionAge(t *testing.T) {

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/client"
-	"github.com/granary-dev/granary/internal/testkit"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	"github.com/granary-dev/granary/test/testkit"
 )
 
 const labelledApp = `

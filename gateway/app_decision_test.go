@@ -7,11 +7,11 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/granary-dev/granary/internal/kinds/app"
-	"github.com/granary-dev/granary/internal/testkit"
+	"github.com/granary-dev/granary/grains/app"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
+	"github.com/granary-dev/granary/test/testkit"
 )
 
 // startDecidingApps starts the apps a and ab, which have each decided on one event.

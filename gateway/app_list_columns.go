@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/granary-dev/granary/internal/apps/ingest"
-	"github.com/granary-dev/granary/internal/apps/registry"
+	"github.com/granary-dev/granary/apps/registry"
+	"github.com/granary-dev/granary/apps/write/ingest"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 

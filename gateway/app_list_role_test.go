@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/granary-dev/granary/internal/testkit"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	"github.com/granary-dev/granary/test/testkit"
 )
 
 const watchingApp = `

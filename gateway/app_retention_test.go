@@ -6,7 +6,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/granary-dev/granary/internal/storage/retention"
+	"github.com/granary-dev/granary/persistence/retention"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
 )

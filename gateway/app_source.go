@@ -14,13 +14,13 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/granary-dev/granary/actors"
-	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/gateway/intake"
-	"github.com/granary-dev/granary/internal/api"
-	"github.com/granary-dev/granary/internal/apps/appjson"
-	"github.com/granary-dev/granary/internal/apps/source"
+	"github.com/granary-dev/granary/apps/serve/appjson"
+	"github.com/granary-dev/granary/apps/write/source"
+	"github.com/granary-dev/granary/cluster/routing/answer"
+	"github.com/granary-dev/granary/cluster/routing/intake"
+	"github.com/granary-dev/granary/gateway/api"
+	"github.com/granary-dev/granary/grains/app/spec"
 	"github.com/granary-dev/granary/internal/auth"
-	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 

@@ -22,15 +22,15 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/client"
+	"github.com/granary-dev/granary/cluster/capacity/flow"
 	"github.com/granary-dev/granary/cluster/routing"
+	"github.com/granary-dev/granary/cluster/routing/shardcall"
 	"github.com/granary-dev/granary/gateway"
-	"github.com/granary-dev/granary/internal/cluster/flow"
-	"github.com/granary-dev/granary/internal/cluster/shardcall"
-	"github.com/granary-dev/granary/internal/kinds/app"
-	"github.com/granary-dev/granary/internal/testkit"
-	"github.com/granary-dev/granary/internal/testkit/testapp"
+	"github.com/granary-dev/granary/grains/app"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
+	"github.com/granary-dev/granary/test/testkit"
+	"github.com/granary-dev/granary/test/testkit/testapp"
 )
 
 const (

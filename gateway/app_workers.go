@@ -3,14 +3,14 @@ package gateway
 import (
 	"context"
 
-	"github.com/granary-dev/granary/internal/apps/decisionmetrics"
-	"github.com/granary-dev/granary/internal/apps/erase"
-	"github.com/granary-dev/granary/internal/apps/itemcheck"
-	"github.com/granary-dev/granary/internal/apps/monitor"
-	"github.com/granary-dev/granary/internal/apps/outbox"
-	"github.com/granary-dev/granary/internal/base/pace"
-	"github.com/granary-dev/granary/internal/broker/feed"
-	"github.com/granary-dev/granary/persistence/entry"
+	"github.com/granary-dev/granary/apps/analyze/decisionmetrics"
+	"github.com/granary-dev/granary/apps/analyze/monitor"
+	"github.com/granary-dev/granary/apps/revise/erase"
+	"github.com/granary-dev/granary/apps/serve/itemcheck"
+	"github.com/granary-dev/granary/apps/write/outbox"
+	"github.com/granary-dev/granary/internal/entry"
+	"github.com/granary-dev/granary/internal/pace"
+	"github.com/granary-dev/granary/messaging/feed"
 )
 
 var appWorker = feed.Type{Condition: "app_failing", Describe: func(work string, _ error) (message, remedy string) {

@@ -13,12 +13,12 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/granary-dev/granary/actors"
-	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/gateway/intake"
+	"github.com/granary-dev/granary/cluster/routing/answer"
+	"github.com/granary-dev/granary/cluster/routing/intake"
+	"github.com/granary-dev/granary/gateway/api"
+	"github.com/granary-dev/granary/gateway/api/render"
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/api"
-	"github.com/granary-dev/granary/internal/api/render"
-	"github.com/granary-dev/granary/internal/kinds/importlog"
+	"github.com/granary-dev/granary/grains/system/importlog"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 

@@ -22,8 +22,8 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway"
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/testkit"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
+	"github.com/granary-dev/granary/test/testkit"
 )
 
 // desks is a kind that is asked: an event's text says what to do, a question's as well.

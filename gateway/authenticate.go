@@ -15,9 +15,9 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 
-	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/internal/api"
-	"github.com/granary-dev/granary/internal/api/app"
+	"github.com/granary-dev/granary/cluster/routing/answer"
+	"github.com/granary-dev/granary/gateway/api"
+	"github.com/granary-dev/granary/gateway/api/app"
 	"github.com/granary-dev/granary/internal/auth"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"

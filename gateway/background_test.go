@@ -10,17 +10,17 @@ import (
 
 	"google.golang.org/grpc/codes"
 
-	clusternode "github.com/granary-dev/granary/cluster/node"
+	"github.com/granary-dev/granary/cluster/capacity/flow"
+	"github.com/granary-dev/granary/cluster/telemetry/overview"
 	"github.com/granary-dev/granary/gateway"
-	"github.com/granary-dev/granary/gateway/overview"
-	"github.com/granary-dev/granary/internal/base/pace"
-	"github.com/granary-dev/granary/internal/cluster/flow"
-	"github.com/granary-dev/granary/internal/testkit"
-	"github.com/granary-dev/granary/internal/testkit/testapp"
-	"github.com/granary-dev/granary/internal/testkit/testnode"
+	"github.com/granary-dev/granary/internal/pace"
+	clusternode "github.com/granary-dev/granary/node"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
+	"github.com/granary-dev/granary/test/testkit"
+	"github.com/granary-dev/granary/test/testkit/testapp"
+	"github.com/granary-dev/granary/test/testkit/testnode"
 )
 
 // budgetCluster has one node and one shard.

@@ -13,9 +13,9 @@ import (
 	"google.golang.org/grpc/encoding"
 	"google.golang.org/grpc/encoding/gzip"
 
-	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/gateway/intake"
-	"github.com/granary-dev/granary/internal/base/excerpt"
+	"github.com/granary-dev/granary/cluster/routing/answer"
+	"github.com/granary-dev/granary/cluster/routing/intake"
+	"github.com/granary-dev/granary/internal/excerpt"
 )
 
 // canonicalContentType reduces Content-Type to the bare media type. Connect selects a codec by the whole header, and

@@ -5,9 +5,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/granary-dev/granary/gateway/overview"
-	"github.com/granary-dev/granary/internal/api/history"
-	"github.com/granary-dev/granary/internal/broker"
+	"github.com/granary-dev/granary/cluster/telemetry/overview"
+	"github.com/granary-dev/granary/gateway/api/history"
+	"github.com/granary-dev/granary/messaging/broker"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
 )

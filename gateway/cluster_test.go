@@ -10,9 +10,9 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/granary-dev/granary/cluster/routing/answer"
+	"github.com/granary-dev/granary/cluster/telemetry/overview"
 	"github.com/granary-dev/granary/gateway"
-	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/gateway/overview"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 

@@ -14,11 +14,11 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/routing"
-	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/cluster/routing/answer"
+	"github.com/granary-dev/granary/gateway/api"
 	"github.com/granary-dev/granary/grains/catalog"
-	"github.com/granary-dev/granary/internal/api"
-	"github.com/granary-dev/granary/internal/testkit"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
+	"github.com/granary-dev/granary/test/testkit"
 )
 
 // TestStreamRequestIsReadLikeTheGeneratedOne: the decoder written by hand reads what the generated one does, also when it

@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/internal/base/excerpt"
+	"github.com/granary-dev/granary/cluster/routing/answer"
+	"github.com/granary-dev/granary/internal/excerpt"
 )
 
 // The Connect protocol's header for the time that the caller waits. It applies to every HTTP route.

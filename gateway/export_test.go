@@ -7,8 +7,8 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/granary-dev/granary/internal/api"
-	"github.com/granary-dev/granary/internal/broker"
+	"github.com/granary-dev/granary/gateway/api"
+	"github.com/granary-dev/granary/messaging/broker"
 )
 
 // Register adds a service before Serve.

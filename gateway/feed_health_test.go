@@ -6,10 +6,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/granary-dev/granary/internal/testkit"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
+	"github.com/granary-dev/granary/test/testkit"
 )
 
 // awaitProblem waits until status lists a condition for exactly the given subjects.

@@ -7,13 +7,13 @@ import (
 	"google.golang.org/grpc/peer"
 
 	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/cluster/capacity/flow"
 	"github.com/granary-dev/granary/cluster/routing"
-	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/gateway/intake"
-	"github.com/granary-dev/granary/internal/api"
-	"github.com/granary-dev/granary/internal/base/pace"
-	"github.com/granary-dev/granary/internal/base/retry"
-	"github.com/granary-dev/granary/internal/cluster/flow"
+	"github.com/granary-dev/granary/cluster/routing/answer"
+	"github.com/granary-dev/granary/cluster/routing/intake"
+	"github.com/granary-dev/granary/gateway/api"
+	"github.com/granary-dev/granary/internal/pace"
+	"github.com/granary-dev/granary/internal/retry"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 

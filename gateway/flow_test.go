@@ -10,12 +10,12 @@ import (
 
 	"google.golang.org/grpc/codes"
 
+	"github.com/granary-dev/granary/cluster/capacity/flow"
+	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/gateway"
-	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/internal/cluster/flow"
-	"github.com/granary-dev/granary/internal/testkit"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
+	"github.com/granary-dev/granary/test/testkit"
 )
 
 type flowCluster struct {

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 
 	"github.com/granary-dev/granary/cluster/routing"
-	"github.com/granary-dev/granary/gateway/intake"
+	"github.com/granary-dev/granary/cluster/routing/intake"
 	"github.com/granary-dev/granary/grains/catalog"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 	"github.com/granary-dev/granary/proto/granary/v1/granaryv1connect"

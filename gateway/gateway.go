@@ -2,7 +2,7 @@
 // port.
 //
 // Here live the port ([Gateway.Serve]), publishing, subscribing, and the bounds on what clients can make a node do.
-// The other calls of the public API are the services under internal/api, which services.go wires.
+// The other calls of the public API are the services under gateway/api, which services.go wires.
 // What an event must look like is in intake, what is answered in answer, how a stream goes on in session; those are pure.
 // Here never live turns, storage or the placement of shards: the gateway hands batches and reads to a [routing.Router] and
 // waits.
@@ -44,14 +44,14 @@ import (
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/reflection"
 
+	"github.com/granary-dev/granary/apps"
+	"github.com/granary-dev/granary/cluster/capacity/flow"
 	"github.com/granary-dev/granary/cluster/routing"
-	"github.com/granary-dev/granary/gateway/intake"
+	"github.com/granary-dev/granary/cluster/routing/intake"
+	"github.com/granary-dev/granary/gateway/api"
 	"github.com/granary-dev/granary/gateway/session"
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/api"
-	"github.com/granary-dev/granary/internal/apps"
-	"github.com/granary-dev/granary/internal/base/defaults"
-	"github.com/granary-dev/granary/internal/cluster/flow"
+	"github.com/granary-dev/granary/internal/defaults"
 )
 
 // Options of a gateway.

@@ -28,7 +28,7 @@ import (
 	"google.golang.org/protobuf/types/known/anypb"
 
 	"github.com/granary-dev/granary/gateway"
-	"github.com/granary-dev/granary/internal/api"
+	"github.com/granary-dev/granary/gateway/api"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc/health"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
-	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/cluster/routing/answer"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/routing"
-	"github.com/granary-dev/granary/persistence/entry"
+	"github.com/granary-dev/granary/internal/entry"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )

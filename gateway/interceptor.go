@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/peer"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/granary-dev/granary/internal/api"
+	"github.com/granary-dev/granary/gateway/api"
 )
 
 // chain combines interceptors, the first outermost. It returns nil for none.

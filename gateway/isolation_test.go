@@ -27,18 +27,18 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/emptypb"
 
+	"github.com/granary-dev/granary/cluster/telemetry/overview"
 	"github.com/granary-dev/granary/gateway"
-	"github.com/granary-dev/granary/gateway/overview"
-	"github.com/granary-dev/granary/internal/base/clusterversion"
-	"github.com/granary-dev/granary/internal/kinds/app"
-	"github.com/granary-dev/granary/internal/kinds/app/actor"
-	"github.com/granary-dev/granary/internal/storage/retention"
-	"github.com/granary-dev/granary/internal/testkit"
-	"github.com/granary-dev/granary/internal/testkit/testapp"
+	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/actor"
+	"github.com/granary-dev/granary/internal/clusterversion"
+	"github.com/granary-dev/granary/persistence/retention"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
+	"github.com/granary-dev/granary/test/testkit"
+	"github.com/granary-dev/granary/test/testkit/testapp"
 )
 
 // The reader has a role on ownApp only. No app has the name absentApp.

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/granary-dev/granary/internal/base/defaults"
-	"github.com/granary-dev/granary/internal/base/excerpt"
-	"github.com/granary-dev/granary/internal/query/sql"
+	"github.com/granary-dev/granary/internal/defaults"
+	"github.com/granary-dev/granary/internal/excerpt"
+	"github.com/granary-dev/granary/query/sql"
 )
 
 // Limit is one of the [Limits] as an operator sees it.

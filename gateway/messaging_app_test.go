@@ -3,9 +3,9 @@ package gateway_test
 import (
 	"testing"
 
-	"github.com/granary-dev/granary/internal/testkit/testapp"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
+	"github.com/granary-dev/granary/test/testkit/testapp"
 )
 
 func TestRolesOfASubscriptionToAnApp(t *testing.T) {

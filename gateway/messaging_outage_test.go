@@ -14,11 +14,11 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/granary-dev/granary/cluster/routing"
-	"github.com/granary-dev/granary/internal/archive"
-	"github.com/granary-dev/granary/internal/testkit"
-	"github.com/granary-dev/granary/persistence/entry"
+	"github.com/granary-dev/granary/internal/entry"
+	"github.com/granary-dev/granary/persistence/archive"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
+	"github.com/granary-dev/granary/test/testkit"
 )
 
 // brokenShard is a router on which the journal of shard 1 cannot be read while cause is set.

@@ -6,7 +6,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/granary-dev/granary/internal/kinds/queue"
+	"github.com/granary-dev/granary/grains/system/queue"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )

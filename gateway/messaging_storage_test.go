@@ -9,10 +9,10 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/granary-dev/granary/internal/archive"
-	"github.com/granary-dev/granary/internal/testkit"
+	"github.com/granary-dev/granary/persistence/archive"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
+	"github.com/granary-dev/granary/test/testkit"
 )
 
 func (q *queues) compact() {

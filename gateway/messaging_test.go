@@ -17,17 +17,17 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	clusternode "github.com/granary-dev/granary/cluster/node"
 	"github.com/granary-dev/granary/cluster/routing"
+	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/gateway"
-	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/kinds/queue"
-	"github.com/granary-dev/granary/internal/testkit"
-	"github.com/granary-dev/granary/internal/testkit/testnode"
+	"github.com/granary-dev/granary/grains/system/queue"
+	clusternode "github.com/granary-dev/granary/node"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
+	"github.com/granary-dev/granary/test/testkit"
+	"github.com/granary-dev/granary/test/testkit/testnode"
 )
 
 // loopKind records what it receives, and republishes it if the amount is set.

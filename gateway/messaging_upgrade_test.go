@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/kinds/queue"
+	"github.com/granary-dev/granary/grains/system/queue"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 )

@@ -11,8 +11,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/internal/api"
+	"github.com/granary-dev/granary/cluster/routing/answer"
+	"github.com/granary-dev/granary/gateway/api"
 	"github.com/granary-dev/granary/internal/auth"
 )
 

@@ -13,8 +13,8 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/internal/api"
+	"github.com/granary-dev/granary/cluster/routing/answer"
+	"github.com/granary-dev/granary/gateway/api"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
 )

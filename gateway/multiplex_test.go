@@ -27,8 +27,8 @@ import (
 	"github.com/granary-dev/granary/client"
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway"
-	"github.com/granary-dev/granary/internal/testkit"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
+	"github.com/granary-dev/granary/test/testkit"
 )
 
 const (

@@ -16,10 +16,10 @@ import (
 
 	"github.com/granary-dev/granary/gateway"
 	"github.com/granary-dev/granary/internal/auth"
-	"github.com/granary-dev/granary/internal/testkit"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	reviewv1 "github.com/granary-dev/granary/proto/granary/review/v1"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
+	"github.com/granary-dev/granary/test/testkit"
 )
 
 func TestNamesAreShownAndSubjectsIdentify(t *testing.T) {

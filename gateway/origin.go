@@ -10,7 +10,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 
-	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/cluster/routing/answer"
 )
 
 // originPolicy keeps other sites from using a visitor's browser, with its network access and its client certificate,

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/gateway"
-	"github.com/granary-dev/granary/internal/testkit"
+	"github.com/granary-dev/granary/test/testkit"
 )
 
 const untrusted = "UNTRUSTED_ORIGIN"

@@ -15,9 +15,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/peer"
 
-	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/internal/base/fdlimit"
-	"github.com/granary-dev/granary/internal/base/retry"
+	"github.com/granary-dev/granary/cluster/routing/answer"
+	"github.com/granary-dev/granary/internal/fdlimit"
+	"github.com/granary-dev/granary/internal/retry"
 )
 
 // preface is what every HTTP/2 connection opens with (RFC 9113, 3.4). No request of HTTP/1.1 can begin like that.

@@ -19,8 +19,8 @@ import (
 	reflectionpb "google.golang.org/grpc/reflection/grpc_reflection_v1"
 
 	"github.com/granary-dev/granary/gateway"
-	"github.com/granary-dev/granary/internal/testkit"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
+	"github.com/granary-dev/granary/test/testkit"
 )
 
 func (n *node) tcp(t testing.TB) net.Conn {

@@ -21,11 +21,11 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/granary-dev/granary/client"
+	"github.com/granary-dev/granary/cluster/network/nodetls"
 	"github.com/granary-dev/granary/gateway"
-	"github.com/granary-dev/granary/internal/base/certs"
-	"github.com/granary-dev/granary/internal/nodetls"
-	"github.com/granary-dev/granary/internal/testkit"
+	"github.com/granary-dev/granary/internal/certs"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
+	"github.com/granary-dev/granary/test/testkit"
 )
 
 // tlsNode echoes the caller's certificate name and token in the header "caller", and the name at /metrics.

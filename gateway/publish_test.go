@@ -13,9 +13,9 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway"
-	"github.com/granary-dev/granary/internal/testkit"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
+	"github.com/granary-dev/granary/test/testkit"
 )
 
 func (n *node) publish(t testing.TB, events ...*granaryv1.Event) []*granaryv1.Result {

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 
-	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/cluster/routing/answer"
 )
 
 // The headers by which gRPC's own retries and a server speak.

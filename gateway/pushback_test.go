@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/granary-dev/granary/actors"
-	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/cluster/routing/answer"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 

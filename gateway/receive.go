@@ -13,9 +13,9 @@ import (
 	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/status"
 
-	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/gateway/intake"
-	"github.com/granary-dev/granary/internal/api"
+	"github.com/granary-dev/granary/cluster/routing/answer"
+	"github.com/granary-dev/granary/cluster/routing/intake"
+	"github.com/granary-dev/granary/gateway/api"
 )
 
 // wire is what grpc-go's stream of bytes offers to itself. Its own way of receiving answers a message beyond the limit

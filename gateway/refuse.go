@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/cluster/routing/answer"
 )
 
 // maxRendered bounds the remembered responses. A full table starts over.

@@ -7,13 +7,13 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/granary-dev/granary/internal/kinds/app"
-	"github.com/granary-dev/granary/internal/kinds/review"
-	"github.com/granary-dev/granary/internal/testkit"
+	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/system/review"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	reviewv1 "github.com/granary-dev/granary/proto/granary/review/v1"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
+	"github.com/granary-dev/granary/test/testkit"
 )
 
 func TestReviewRoles(t *testing.T) {

@@ -12,12 +12,12 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/granary-dev/granary/client/cloudevents"
-	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/gateway/intake"
-	"github.com/granary-dev/granary/internal/api"
-	"github.com/granary-dev/granary/internal/api/app"
+	"github.com/granary-dev/granary/cluster/routing/answer"
+	"github.com/granary-dev/granary/cluster/routing/intake"
+	"github.com/granary-dev/granary/gateway/api"
+	"github.com/granary-dev/granary/gateway/api/app"
 	"github.com/granary-dev/granary/internal/auth"
-	"github.com/granary-dev/granary/internal/base/pbwire"
+	"github.com/granary-dev/granary/internal/pbwire"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 	"google.golang.org/protobuf/types/known/structpb"
 
-	"github.com/granary-dev/granary/gateway/intake"
+	"github.com/granary-dev/granary/cluster/routing/intake"
 	"github.com/granary-dev/granary/grains"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"

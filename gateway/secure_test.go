@@ -23,20 +23,20 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	"github.com/granary-dev/granary/actors"
-	clusternode "github.com/granary-dev/granary/cluster/node"
+	"github.com/granary-dev/granary/cluster/network/nodetls"
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/grains/app"
 	"github.com/granary-dev/granary/grains/catalog"
+	"github.com/granary-dev/granary/grains/system/importlog"
+	"github.com/granary-dev/granary/grains/system/queue"
 	"github.com/granary-dev/granary/internal/auth"
-	"github.com/granary-dev/granary/internal/base/certs"
-	"github.com/granary-dev/granary/internal/kinds/app"
-	"github.com/granary-dev/granary/internal/kinds/importlog"
-	"github.com/granary-dev/granary/internal/kinds/queue"
-	"github.com/granary-dev/granary/internal/nodetls"
-	"github.com/granary-dev/granary/internal/storage/retention"
-	"github.com/granary-dev/granary/internal/testkit/testnode"
+	"github.com/granary-dev/granary/internal/certs"
+	clusternode "github.com/granary-dev/granary/node"
+	"github.com/granary-dev/granary/persistence/retention"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
+	"github.com/granary-dev/granary/test/testkit/testnode"
 )
 
 func orPanic[T any](v T, err error) T {

@@ -16,18 +16,18 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/granary-dev/granary/actors"
-	clusternode "github.com/granary-dev/granary/cluster/node"
 	"github.com/granary-dev/granary/cluster/routing"
+	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/cluster/routing/remote"
+	"github.com/granary-dev/granary/cluster/routing/shardcall"
 	"github.com/granary-dev/granary/gateway"
-	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/gateway/api"
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/api"
-	"github.com/granary-dev/granary/internal/cluster/shardcall"
-	"github.com/granary-dev/granary/internal/testkit"
-	"github.com/granary-dev/granary/internal/testkit/testnode"
+	clusternode "github.com/granary-dev/granary/node"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
+	"github.com/granary-dev/granary/test/testkit"
+	"github.com/granary-dev/granary/test/testkit/testnode"
 )
 
 const (

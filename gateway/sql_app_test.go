@@ -7,9 +7,9 @@ import (
 	"testing"
 
 	"github.com/granary-dev/granary/gateway"
-	"github.com/granary-dev/granary/internal/query/sql"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
+	"github.com/granary-dev/granary/query/sql"
 )
 
 func TestSQLTablesOfAppsNeedTheirRole(t *testing.T) {

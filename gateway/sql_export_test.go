@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/gateway"
-	"github.com/granary-dev/granary/internal/testkit"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
+	"github.com/granary-dev/granary/test/testkit"
 )
 
 func TestTrainingExportReportsItsSteps(t *testing.T) {

@@ -13,13 +13,13 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/gateway"
-	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/internal/base/sqlvalue"
-	"github.com/granary-dev/granary/internal/query/sql"
+	"github.com/granary-dev/granary/internal/sqlvalue"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
+	"github.com/granary-dev/granary/query/sql"
 )
 
 const (

@@ -16,10 +16,10 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/internal/auth"
-	"github.com/granary-dev/granary/internal/base/pbjson"
-	"github.com/granary-dev/granary/internal/broker"
+	"github.com/granary-dev/granary/internal/pbjson"
+	"github.com/granary-dev/granary/messaging/broker"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 

@@ -6,19 +6,19 @@ import (
 
 	"google.golang.org/grpc/codes"
 
+	"github.com/granary-dev/granary/apps"
+	"github.com/granary-dev/granary/apps/write/outbox"
+	"github.com/granary-dev/granary/cluster/history/scan"
+	"github.com/granary-dev/granary/cluster/replication/lookup"
 	"github.com/granary-dev/granary/cluster/routing"
-	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/gateway/intake"
+	"github.com/granary-dev/granary/cluster/routing/answer"
+	"github.com/granary-dev/granary/cluster/routing/intake"
+	"github.com/granary-dev/granary/cluster/routing/shardcall"
+	"github.com/granary-dev/granary/gateway/api"
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/api"
-	"github.com/granary-dev/granary/internal/apps"
-	"github.com/granary-dev/granary/internal/apps/outbox"
-	"github.com/granary-dev/granary/internal/base/pace"
-	"github.com/granary-dev/granary/internal/base/problem"
-	"github.com/granary-dev/granary/internal/broker"
-	"github.com/granary-dev/granary/internal/cluster/lookup"
-	"github.com/granary-dev/granary/internal/cluster/shardcall"
-	"github.com/granary-dev/granary/internal/query/scan"
+	"github.com/granary-dev/granary/internal/pace"
+	"github.com/granary-dev/granary/internal/problem"
+	"github.com/granary-dev/granary/messaging/broker"
 )
 
 // retryStarting is the retry delay that a starting node suggests.

@@ -12,10 +12,10 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 
-	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/gateway/intake"
+	"github.com/granary-dev/granary/cluster/capacity/flow"
+	"github.com/granary-dev/granary/cluster/routing/answer"
+	"github.com/granary-dev/granary/cluster/routing/intake"
 	"github.com/granary-dev/granary/gateway/session"
-	"github.com/granary-dev/granary/internal/cluster/flow"
 )
 
 // stream drives the session of one PublishStream.

@@ -15,9 +15,9 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway"
-	"github.com/granary-dev/granary/internal/testkit"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
+	"github.com/granary-dev/granary/test/testkit"
 )
 
 // TestSlowReaderIsCut: who sends and does not read is cut, and finds out why when it reads at last. Who does so again and

@@ -7,12 +7,12 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/gateway/subscription"
-	"github.com/granary-dev/granary/internal/api/render"
-	"github.com/granary-dev/granary/internal/broker"
-	"github.com/granary-dev/granary/internal/kinds/app"
-	"github.com/granary-dev/granary/persistence/entry"
+	"github.com/granary-dev/granary/cluster/routing/answer"
+	"github.com/granary-dev/granary/gateway/api/render"
+	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/internal/entry"
+	"github.com/granary-dev/granary/messaging/broker"
+	"github.com/granary-dev/granary/messaging/subscription"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )

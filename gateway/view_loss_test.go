@@ -15,15 +15,15 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/kinds/queue"
-	"github.com/granary-dev/granary/internal/storage/retention"
-	"github.com/granary-dev/granary/internal/testkit"
+	"github.com/granary-dev/granary/grains/system/queue"
+	"github.com/granary-dev/granary/persistence/retention"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
+	"github.com/granary-dev/granary/test/testkit"
 )
 
 // sendEach publishes a message with the value 1 for each of ten keys, and so to every shard.

@@ -19,18 +19,18 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/archive"
-	"github.com/granary-dev/granary/internal/backup"
-	"github.com/granary-dev/granary/internal/kinds/queue"
-	"github.com/granary-dev/granary/internal/query/sql"
-	"github.com/granary-dev/granary/internal/storage/retention"
-	"github.com/granary-dev/granary/internal/testkit"
+	"github.com/granary-dev/granary/grains/system/queue"
+	"github.com/granary-dev/granary/node/backup"
+	"github.com/granary-dev/granary/persistence/archive"
+	"github.com/granary-dev/granary/persistence/retention"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
+	"github.com/granary-dev/granary/query/sql"
+	"github.com/granary-dev/granary/test/testkit"
 )
 
 // viewNode is a real node with the topic "t".

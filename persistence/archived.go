@@ -11,9 +11,9 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"github.com/granary-dev/granary/internal/archive"
-	"github.com/granary-dev/granary/internal/segment"
-	"github.com/granary-dev/granary/persistence/entry"
+	"github.com/granary-dev/granary/internal/entry"
+	"github.com/granary-dev/granary/persistence/archive"
+	"github.com/granary-dev/granary/persistence/segment"
 )
 
 var (

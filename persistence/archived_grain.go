@@ -10,8 +10,8 @@ import (
 	"math"
 	"slices"
 
-	"github.com/granary-dev/granary/internal/segment"
-	"github.com/granary-dev/granary/persistence/entry"
+	"github.com/granary-dev/granary/internal/entry"
+	"github.com/granary-dev/granary/persistence/segment"
 )
 
 // ArchivedGrain reads the part of a grain's history that lies below the floor. It uses only the archive, so it may run

@@ -7,7 +7,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"github.com/granary-dev/granary/persistence/entry"
+	"github.com/granary-dev/granary/internal/entry"
 )
 
 // Clone is a shard that is being made of another one, for the split that will give it half of its grains. It has the keys,

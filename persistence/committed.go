@@ -10,9 +10,9 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/granary-dev/granary/internal/segment"
-	"github.com/granary-dev/granary/internal/storage/journal"
-	"github.com/granary-dev/granary/persistence/entry"
+	"github.com/granary-dev/granary/internal/entry"
+	"github.com/granary-dev/granary/persistence/journal"
+	"github.com/granary-dev/granary/persistence/segment"
 )
 
 // Place is a moment of a shard's journal: behind entry Index. Data is the last data entry up to there that has effect, 0

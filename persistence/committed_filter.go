@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/granary-dev/granary/internal/segment"
+	"github.com/granary-dev/granary/persistence/segment"
 )
 
 // Filter names what a reader of the journal wants. A read may skip entries without such records and replace other

@@ -5,7 +5,7 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/granary-dev/granary/persistence/entry"
+	"github.com/granary-dev/granary/internal/entry"
 )
 
 // The bytes of store format 5, which must never change. The checksum is the low half of the XXH64 of "abc".

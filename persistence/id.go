@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/persistence/entry"
+	"github.com/granary-dev/granary/internal/entry"
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"math"
 	"testing"
 
-	"github.com/granary-dev/granary/persistence/entry"
+	"github.com/granary-dev/granary/internal/entry"
 )
 
 func TestLongIDsExpireWithTheirResults(t *testing.T) {

@@ -18,8 +18,8 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/granary-dev/granary/internal/testkit"
-	"github.com/granary-dev/granary/persistence/entry"
+	"github.com/granary-dev/granary/internal/entry"
+	"github.com/granary-dev/granary/test/testkit"
 )
 
 var imageSeed = flag.Uint64("image.seed", testkit.Seed(), "seed of crashes and flipped bits")

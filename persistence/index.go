@@ -11,8 +11,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/granary-dev/granary/internal/storage/journal"
-	"github.com/granary-dev/granary/persistence/entry"
+	"github.com/granary-dev/granary/internal/entry"
+	"github.com/granary-dev/granary/persistence/journal"
 )
 
 // Mark is the place of one send: the effect of a record. It orders what a target took in from a source.

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/granary-dev/granary/persistence/entry"
+	"github.com/granary-dev/granary/internal/entry"
 )
 
 // lifecycle is the part of an [Index] that storage records change.

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/granary-dev/granary/internal/storage/journal"
-	"github.com/granary-dev/granary/persistence/entry"
+	"github.com/granary-dev/granary/internal/entry"
+	"github.com/granary-dev/granary/persistence/journal"
 )
 
 // Era is a part of a shard's journal: from an index on, the turns of a kind ran by one version of its logic.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/granary-dev/granary/persistence/entry"
+	"github.com/granary-dev/granary/internal/entry"
 )
 
 // Marks that lost segments leave in a manifest.

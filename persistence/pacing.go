@@ -9,8 +9,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/granary-dev/granary/internal/base/pace"
-	"github.com/granary-dev/granary/internal/base/retry"
+	"github.com/granary-dev/granary/internal/pace"
+	"github.com/granary-dev/granary/internal/retry"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/granary-dev/granary/internal/base/pace"
+	"github.com/granary-dev/granary/internal/pace"
 )
 
 // slowdownOf returns by which factor pauses prolong the writing of a table, in simulated time.

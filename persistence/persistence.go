@@ -18,10 +18,10 @@ import (
 	"github.com/cockroachdb/pebble/v2/sstable/block"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/granary-dev/granary/internal/base/fdlimit"
-	"github.com/granary-dev/granary/internal/storage/datadir"
-	"github.com/granary-dev/granary/internal/storage/private"
-	"github.com/granary-dev/granary/persistence/entry"
+	"github.com/granary-dev/granary/internal/entry"
+	"github.com/granary-dev/granary/internal/fdlimit"
+	"github.com/granary-dev/granary/persistence/datadir"
+	"github.com/granary-dev/granary/persistence/private"
 )
 
 // StoreFormat is the version of the keys. A store of a higher one is refused. A store is made with the first one, and gets

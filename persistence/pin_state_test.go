@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"testing"
 
-	"github.com/granary-dev/granary/persistence/entry"
+	"github.com/granary-dev/granary/internal/entry"
 )
 
 func TestFloorDropsAnOutdatedStoredState(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"iter"
 
-	"github.com/granary-dev/granary/persistence/entry"
+	"github.com/granary-dev/granary/internal/entry"
 )
 
 // The families of a grain's pin keys.

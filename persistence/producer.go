@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/granary-dev/granary/persistence/entry"
+	"github.com/granary-dev/granary/internal/entry"
 )
 
 // RecentRuns is how many of a producer's newest entries a shard remembers, to answer a duplicate with its first result.

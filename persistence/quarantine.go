@@ -8,7 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"github.com/granary-dev/granary/persistence/entry"
+	"github.com/granary-dev/granary/internal/entry"
 )
 
 // Ends of a replica: the first field of a quarantine key's value.

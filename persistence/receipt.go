@@ -7,8 +7,8 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/granary-dev/granary/internal/kinds/app/wire"
-	"github.com/granary-dev/granary/persistence/entry"
+	"github.com/granary-dev/granary/grains/app/wire"
+	"github.com/granary-dev/granary/internal/entry"
 )
 
 // Receipt is what is remembered of an event below the floor, to answer a duplicate with the first result.

@@ -3,7 +3,7 @@ package persistence
 import (
 	"iter"
 
-	"github.com/granary-dev/granary/persistence/entry"
+	"github.com/granary-dev/granary/internal/entry"
 )
 
 // Recent yields the records of applied entries, newest entry first, until it has read about the given number of

@@ -12,9 +12,9 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"github.com/granary-dev/granary/internal/storage/datadir"
-	"github.com/granary-dev/granary/internal/storage/private"
-	"github.com/granary-dev/granary/persistence/entry"
+	"github.com/granary-dev/granary/internal/entry"
+	"github.com/granary-dev/granary/persistence/datadir"
+	"github.com/granary-dev/granary/persistence/private"
 )
 
 // identityCopy is the content of the files IDENTITY and REJOIN.

@@ -16,9 +16,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
-	"github.com/granary-dev/granary/internal/storage/datadir"
+	"github.com/granary-dev/granary/internal/entry"
 	"github.com/granary-dev/granary/persistence/chunk"
-	"github.com/granary-dev/granary/persistence/entry"
+	"github.com/granary-dev/granary/persistence/datadir"
 	"github.com/granary-dev/granary/persistence/verify"
 )
 

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/granary-dev/granary/internal/archive"
-	"github.com/granary-dev/granary/persistence/entry"
+	"github.com/granary-dev/granary/internal/entry"
+	"github.com/granary-dev/granary/persistence/archive"
 )
 
 // Sealed is a listed segment, for a reader of data that is derived from it.

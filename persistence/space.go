@@ -7,7 +7,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/granary-dev/granary/internal/storage/datadir"
+	"github.com/granary-dev/granary/persistence/datadir"
 )
 
 // Work that frees space may use the reserve, but must leave this many eighths of it. Each step leaves more than the

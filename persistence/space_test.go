@@ -11,7 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/granary-dev/granary/internal/testkit"
+	"github.com/granary-dev/granary/test/testkit"
 )
 
 func must(t *testing.T, err error) {

@@ -8,7 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/granary-dev/granary/persistence/entry"
+	"github.com/granary-dev/granary/internal/entry"
 )
 
 // localState is the value of the local key, in which replicas may differ.

@@ -5,7 +5,7 @@ cd "$(dirname "$0")/.."
 mkdir -p "${1:?usage: dist.sh DIR OS/ARCH...}"
 out=$(cd "$1" && pwd)
 shift
-version=$(<internal/base/version/VERSION)
+version=$(<internal/version/VERSION)
 
 export CGO_ENABLED=0
 umask 022

@@ -9,12 +9,12 @@ suite=${1:?usage: test.sh short|core|long|race|race-long [-n | PACKAGE...]}
 shift
 
 # Elections and failure detectors run on real time in these packages. The slowest is first.
-timing=(./cluster/node ./e2e ./loadtest/chaos ./internal/cli/replay ./cluster/membership ./cluster/transport)
+timing=(./node ./test/e2e ./test/chaos ./cli/replay ./cluster/network/membership ./cluster/network/transport)
 
 # To fit in CI, `race` tests whole nodes, their network, storage, queries and the client.
-race_packages=(./cluster/node ./gateway ./client ./cluster/membership ./cluster/transport ./internal/auth
-	./internal/cluster/admission ./internal/broker/... ./persistence ./internal/query/... ./internal/cli/replay
-	./internal/api/app)
+race_packages=(./node ./gateway ./client ./cluster/network/membership ./cluster/network/transport ./internal/auth
+	./cluster/capacity/admission ./messaging/broker/... ./persistence ./query/... ./cli/replay
+	./gateway/api/app)
 # These test data volume or follow the manual, which the race detector makes very slow. Other suites run them.
 no_race='TestLargeEntries|TestLargeStateThroughEveryNode|TestPendingRemindersAreOnDisk|TestRatings|TestApplications'
 no_race+='|TestQuarantine|TestQuickStart|Test.*Page'
@@ -87,7 +87,7 @@ fi
 case $suite in
 short)
 	flags=(-test.timeout=10m "-test.skip=^($long_tests)$")
-	patterns='./internal/apps/... ./gateway ./internal/api/... ./persistence/... ./...'
+	patterns='./apps/... ./gateway ./gateway/api/... ./persistence/... ./...'
 	;;
 core)
 	flags=(-test.timeout=10m "-test.run=^($core_tests)$")
@@ -95,7 +95,7 @@ core)
 	;;
 long)
 	flags=(-test.timeout=20m "-test.run=^($long_tests)$")
-	patterns="./loadtest/sim $(packages_of "$long_tests")"
+	patterns="./test/sim $(packages_of "$long_tests")"
 	;;
 race)
 	flags=(-test.timeout=25m "-test.skip=^($no_race|$other_long_tests)$")

@@ -38,7 +38,7 @@ import (
 	"google.golang.org/protobuf/types/known/structpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/granary-dev/granary/internal/base/excerpt"
+	"github.com/granary-dev/granary/internal/excerpt"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/cluster/placement"
-	"github.com/granary-dev/granary/internal/testkit"
 	metav1 "github.com/granary-dev/granary/proto/granary/meta/v1"
+	"github.com/granary-dev/granary/test/testkit"
 )
 
 var (

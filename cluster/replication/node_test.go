@@ -10,8 +10,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/internal/entry"
 	"github.com/granary-dev/granary/persistence"
-	"github.com/granary-dev/granary/persistence/entry"
 )
 
 // node is one host with its disk, and the machine of its shard.

@@ -10,8 +10,8 @@ import (
 	"errors"
 
 	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/internal/entry"
 	"github.com/granary-dev/granary/persistence"
-	"github.com/granary-dev/granary/persistence/entry"
 )
 
 // ErrOverloaded is returned by a Router whose shard has no room for more at the moment.

@@ -19,10 +19,10 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/granary-dev/granary/cluster/node"
 	"github.com/granary-dev/granary/examples/apps"
-	"github.com/granary-dev/granary/internal/testkit/testapp"
+	"github.com/granary-dev/granary/node"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	"github.com/granary-dev/granary/test/testkit/testapp"
 )
 
 var checkoutSeed = flag.Uint64("checkout-seed", 1, "the seed of TestCheckoutForNinetyDays")

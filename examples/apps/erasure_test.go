@@ -10,15 +10,15 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/granary-dev/granary/cluster/history/scan"
 	"github.com/granary-dev/granary/examples/apps"
-	"github.com/granary-dev/granary/internal/kinds/app"
-	"github.com/granary-dev/granary/internal/kinds/app/plan"
-	"github.com/granary-dev/granary/internal/query/scan"
-	"github.com/granary-dev/granary/internal/storage/retention"
-	"github.com/granary-dev/granary/internal/testkit/testapp"
+	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/plan"
+	"github.com/granary-dev/granary/persistence/retention"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
+	"github.com/granary-dev/granary/test/testkit/testapp"
 )
 
 const erased, bystander = "adelheid", "bertram"

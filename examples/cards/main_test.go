@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/granary-dev/granary/cluster/node"
-	"github.com/granary-dev/granary/internal/testkit/testnode"
+	"github.com/granary-dev/granary/node"
+	"github.com/granary-dev/granary/test/testkit/testnode"
 )
 
 // TestRun runs the example against a node.

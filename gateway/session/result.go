@@ -7,8 +7,8 @@ import (
 	spb "google.golang.org/genproto/googleapis/rpc/status"
 
 	"github.com/granary-dev/granary/actors"
-	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/gateway/intake"
+	"github.com/granary-dev/granary/cluster/routing/answer"
+	"github.com/granary-dev/granary/cluster/routing/intake"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 

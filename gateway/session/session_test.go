@@ -17,8 +17,8 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/routing"
-	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/gateway/intake"
+	"github.com/granary-dev/granary/cluster/routing/answer"
+	"github.com/granary-dev/granary/cluster/routing/intake"
 	"github.com/granary-dev/granary/gateway/session"
 	"github.com/granary-dev/granary/grains"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"

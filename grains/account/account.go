@@ -10,10 +10,10 @@ import (
 	"slices"
 
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/grains/account/fraud"
+	"github.com/granary-dev/granary/grains/account/fraud/feature"
+	"github.com/granary-dev/granary/grains/system/review"
 	"github.com/granary-dev/granary/grains/window"
-	"github.com/granary-dev/granary/internal/kinds/fraud"
-	"github.com/granary-dev/granary/internal/kinds/fraud/feature"
-	"github.com/granary-dev/granary/internal/kinds/review"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 )
 

@@ -3,8 +3,8 @@ package account
 import (
 	"slices"
 
-	"github.com/granary-dev/granary/internal/kinds/fraud"
-	"github.com/granary-dev/granary/internal/kinds/fraud/feature"
+	"github.com/granary-dev/granary/grains/account/fraud"
+	"github.com/granary-dev/granary/grains/account/fraud/feature"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 )
 

@@ -4,9 +4,9 @@ import (
 	"slices"
 
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/grains/account/fraud"
+	"github.com/granary-dev/granary/grains/account/fraud/feature"
 	"github.com/granary-dev/granary/grains/window"
-	"github.com/granary-dev/granary/internal/kinds/fraud"
-	"github.com/granary-dev/granary/internal/kinds/fraud/feature"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 	entityv1 "github.com/granary-dev/granary/proto/granary/entity/v1"
 	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"

@@ -11,8 +11,8 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/grains/compute/learn"
 	"github.com/granary-dev/granary/grains/window"
-	"github.com/granary-dev/granary/internal/kinds/learn"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 )
 

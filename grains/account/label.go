@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/grains/account/fraud"
 	"github.com/granary-dev/granary/grains/window"
-	"github.com/granary-dev/granary/internal/kinds/fraud"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
 	merchantv1 "github.com/granary-dev/granary/proto/granary/merchant/v1"

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"sort"
 
-	"github.com/granary-dev/granary/internal/kinds/fraud"
-	"github.com/granary-dev/granary/internal/kinds/fraud/feature"
+	"github.com/granary-dev/granary/grains/account/fraud"
+	"github.com/granary-dev/granary/grains/account/fraud/feature"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 )
 

@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/grains/system/review"
 	"github.com/granary-dev/granary/grains/window"
-	"github.com/granary-dev/granary/internal/kinds/review"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 	entityv1 "github.com/granary-dev/granary/proto/granary/entity/v1"
 )

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/anypb"
 
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/kinds/undo"
+	"github.com/granary-dev/granary/grains/runtime/undo"
 )
 
 // maxHops stops a cycle of sends.

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/kinds/undo"
+	"github.com/granary-dev/granary/grains/runtime/undo"
 )
 
 // grain is one activation of the kind under test, without anything around it.

@@ -4,7 +4,7 @@ import (
 	"math"
 
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/kinds/recommend"
+	"github.com/granary-dev/granary/grains/product/recommend"
 	productv1 "github.com/granary-dev/granary/proto/granary/product/v1"
 	userv1 "github.com/granary-dev/granary/proto/granary/user/v1"
 )

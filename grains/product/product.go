@@ -9,9 +9,9 @@ package product
 
 import (
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/grains/compute/affinity"
+	"github.com/granary-dev/granary/grains/product/recommend"
 	"github.com/granary-dev/granary/grains/window"
-	"github.com/granary-dev/granary/internal/kinds/affinity"
-	"github.com/granary-dev/granary/internal/kinds/recommend"
 	productv1 "github.com/granary-dev/granary/proto/granary/product/v1"
 )
 

@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/kinds/affinity"
+	"github.com/granary-dev/granary/grains/compute/affinity"
 	productv1 "github.com/granary-dev/granary/proto/granary/product/v1"
 )
 

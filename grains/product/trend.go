@@ -6,7 +6,7 @@ import (
 
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/portable"
-	"github.com/granary-dev/granary/internal/kinds/recommend"
+	"github.com/granary-dev/granary/grains/product/recommend"
 	productv1 "github.com/granary-dev/granary/proto/granary/product/v1"
 )
 

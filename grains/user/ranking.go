@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/granary-dev/granary/grains/compute/affinity"
 	"github.com/granary-dev/granary/grains/portable"
-	"github.com/granary-dev/granary/internal/kinds/affinity"
-	"github.com/granary-dev/granary/internal/kinds/recommend"
+	"github.com/granary-dev/granary/grains/product/recommend"
 	productv1 "github.com/granary-dev/granary/proto/granary/product/v1"
 	userv1 "github.com/granary-dev/granary/proto/granary/user/v1"
 )

@@ -2,7 +2,7 @@ package user
 
 import (
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/kinds/recommend"
+	"github.com/granary-dev/granary/grains/product/recommend"
 	userv1 "github.com/granary-dev/granary/proto/granary/user/v1"
 )
 

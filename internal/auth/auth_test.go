@@ -25,7 +25,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/base/excerpt"
+	"github.com/granary-dev/granary/internal/excerpt"
 	authv1 "github.com/granary-dev/granary/proto/granary/auth/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )

@@ -21,7 +21,7 @@ import (
 	"golang.org/x/sync/singleflight"
 	"golang.org/x/time/rate"
 
-	"github.com/granary-dev/granary/internal/base/lru"
+	"github.com/granary-dev/granary/internal/lru"
 )
 
 const (

@@ -16,7 +16,7 @@ import (
 	"golang.org/x/oauth2"
 	"golang.org/x/oauth2/clientcredentials"
 
-	"github.com/granary-dev/granary/internal/base/certs"
+	"github.com/granary-dev/granary/internal/certs"
 )
 
 var errNoTokens = errors.New("the node cannot get tokens from the OIDC provider; see the node's log")

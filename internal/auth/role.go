@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/granary-dev/granary/internal/base/excerpt"
+	"github.com/granary-dev/granary/internal/excerpt"
 )
 
 // Action is what a role permits. No role permits the zero value.

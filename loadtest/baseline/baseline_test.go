@@ -13,8 +13,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"go.uber.org/goleak"
 
-	"github.com/granary-dev/granary/internal/testkit"
 	baselinev1 "github.com/granary-dev/granary/proto/granary/baseline/v1"
+	"github.com/granary-dev/granary/test/testkit"
 )
 
 // asServer makes the test binary serve instead of testing.

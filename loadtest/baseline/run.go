@@ -15,8 +15,8 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/granary-dev/granary/internal/base/retry"
-	"github.com/granary-dev/granary/internal/base/rpcretry"
+	"github.com/granary-dev/granary/internal/retry"
+	"github.com/granary-dev/granary/internal/rpcretry"
 	baselinev1 "github.com/granary-dev/granary/proto/granary/baseline/v1"
 )
 

@@ -18,7 +18,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/granary-dev/granary/internal/storage/datadir"
+	"github.com/granary-dev/granary/persistence/datadir"
 	baselinev1 "github.com/granary-dev/granary/proto/granary/baseline/v1"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/granary-dev/granary/internal/base/paging"
+	"github.com/granary-dev/granary/internal/paging"
 	"github.com/granary-dev/granary/loadtest/judge"
 	"github.com/granary-dev/granary/loadtest/workload"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"

@@ -22,7 +22,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/granary-dev/granary/client"
-	"github.com/granary-dev/granary/internal/base/defaults"
+	"github.com/granary-dev/granary/internal/defaults"
 	"github.com/granary-dev/granary/loadtest/workload"
 )
 

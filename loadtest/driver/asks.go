@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/granary-dev/granary/client"
-	"github.com/granary-dev/granary/internal/base/retry"
+	"github.com/granary-dev/granary/internal/retry"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
 )

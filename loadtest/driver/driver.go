@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/client"
-	"github.com/granary-dev/granary/internal/base/defaults"
+	"github.com/granary-dev/granary/internal/defaults"
 	"github.com/granary-dev/granary/loadtest/ledger"
 	"google.golang.org/grpc"
 )

@@ -4,7 +4,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/granary-dev/granary/internal/base/defaults"
+	"github.com/granary-dev/granary/internal/defaults"
 )
 
 // forever is the length in seconds of a run that only its feed ends. It fits a time.Duration.

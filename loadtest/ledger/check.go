@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/granary-dev/granary/internal/base/paging"
+	"github.com/granary-dev/granary/internal/paging"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 

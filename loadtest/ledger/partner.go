@@ -11,7 +11,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/granary-dev/granary/internal/base/retry"
+	"github.com/granary-dev/granary/internal/retry"
 	"github.com/granary-dev/granary/loadtest/internal/keys"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )

@@ -6,7 +6,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/granary-dev/granary/internal/dataset"
+	"github.com/granary-dev/granary/dataset"
 	"github.com/granary-dev/granary/loadtest/internal/keys"
 )
 

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 
-	"github.com/granary-dev/granary/internal/base/retry"
+	"github.com/granary-dev/granary/internal/retry"
 	userv1 "github.com/granary-dev/granary/proto/granary/user/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )

@@ -7,7 +7,7 @@ import (
 	"os"
 	"strconv"
 
-	"github.com/granary-dev/granary/internal/dataset"
+	"github.com/granary-dev/granary/dataset"
 	"github.com/granary-dev/granary/loadtest/internal/keys"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/granary-dev/granary/persistence/entry"
+	"github.com/granary-dev/granary/internal/entry"
 )
 
 // These tests, and only they, know both readers: what package entry writes must be read here as it was meant, and what
@@ -263,7 +263,7 @@ func TestReadersAgreeOnRefusals(t *testing.T) {
 
 // TestGoldenFiles: the released forms are read here too.
 func TestGoldenFiles(t *testing.T) {
-	files, err := filepath.Glob("../entry/testdata/golden/*.golden")
+	files, err := filepath.Glob("../../internal/entry/testdata/golden/*.golden")
 	if err != nil || len(files) < 3 {
 		t.Fatalf("%v %v", files, err)
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/sstable/block"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/granary-dev/granary/internal/storage/datadir"
+	"github.com/granary-dev/granary/persistence/datadir"
 )
 
 // streams runs the check that a node runs before it opens the store.

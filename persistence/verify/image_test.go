@@ -9,10 +9,10 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/granary-dev/granary/cluster/node"
-	"github.com/granary-dev/granary/internal/testkit/testnode"
+	"github.com/granary-dev/granary/node"
 	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/verify"
+	"github.com/granary-dev/granary/test/testkit/testnode"
 )
 
 // TestImagesOfANode moves all shards that a node wrote into an empty folder, image by image. The reader that shares no code

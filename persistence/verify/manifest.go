@@ -3,7 +3,7 @@ package verify
 import (
 	"encoding/binary"
 
-	"github.com/granary-dev/granary/internal/segment"
+	"github.com/granary-dev/granary/persistence/segment"
 )
 
 // tiers is what a shard's keys say about its sealed history.

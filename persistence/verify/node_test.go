@@ -11,11 +11,11 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/actors"
-	"github.com/granary-dev/granary/cluster/node"
 	"github.com/granary-dev/granary/grains/catalog"
-	"github.com/granary-dev/granary/internal/testkit/testnode"
+	"github.com/granary-dev/granary/node"
 	"github.com/granary-dev/granary/persistence/verify"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
+	"github.com/granary-dev/granary/test/testkit/testnode"
 )
 
 // traffic publishes events to a node: by id and by producers, some of them refused, in batches of every shard at once.

@@ -13,14 +13,14 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/granary-dev/granary/actors"
-	"github.com/granary-dev/granary/cluster/node"
 	"github.com/granary-dev/granary/grains/catalog"
-	"github.com/granary-dev/granary/internal/archive"
-	"github.com/granary-dev/granary/internal/archive/layout"
-	"github.com/granary-dev/granary/internal/testkit"
-	"github.com/granary-dev/granary/internal/testkit/testnode"
+	"github.com/granary-dev/granary/node"
+	"github.com/granary-dev/granary/persistence/archive"
+	"github.com/granary-dev/granary/persistence/archive/layout"
 	"github.com/granary-dev/granary/persistence/verify"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
+	"github.com/granary-dev/granary/test/testkit"
+	"github.com/granary-dev/granary/test/testkit/testnode"
 )
 
 func must(t *testing.T, err error) {

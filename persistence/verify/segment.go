@@ -8,9 +8,9 @@ import (
 	"iter"
 	"strings"
 
-	"github.com/granary-dev/granary/internal/archive"
-	"github.com/granary-dev/granary/internal/archive/layout"
-	"github.com/granary-dev/granary/internal/segment"
+	"github.com/granary-dev/granary/persistence/archive"
+	"github.com/granary-dev/granary/persistence/archive/layout"
+	"github.com/granary-dev/granary/persistence/segment"
 )
 
 // ErrArchive is returned by [Run] if the shared archive is needed but is not set or does not respond.

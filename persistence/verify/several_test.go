@@ -8,11 +8,11 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/granary-dev/granary/cluster/node"
 	"github.com/granary-dev/granary/grains/catalog"
-	"github.com/granary-dev/granary/internal/testkit/testnode"
+	"github.com/granary-dev/granary/node"
 	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/verify"
+	"github.com/granary-dev/granary/test/testkit/testnode"
 )
 
 // TestShardsOfOthers: what a node of a cluster holds of some shards only is whole. Sends whose other side other nodes hold are

@@ -8,10 +8,10 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/granary-dev/granary/actors"
-	"github.com/granary-dev/granary/cluster/node"
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/testkit/testnode"
+	"github.com/granary-dev/granary/node"
 	"github.com/granary-dev/granary/persistence/verify"
+	"github.com/granary-dev/granary/test/testkit/testnode"
 )
 
 // A stateless kind goes through a crash, a new version without the old one, a split and a clean restart.

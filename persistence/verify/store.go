@@ -15,7 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/granary-dev/granary/internal/storage/datadir"
+	"github.com/granary-dev/granary/persistence/datadir"
 )
 
 // Types of keys.

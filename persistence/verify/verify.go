@@ -44,10 +44,10 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/archive"
-	"github.com/granary-dev/granary/internal/archive/layout"
-	"github.com/granary-dev/granary/internal/storage/datadir"
-	"github.com/granary-dev/granary/internal/storage/private"
+	"github.com/granary-dev/granary/persistence/archive"
+	"github.com/granary-dev/granary/persistence/archive/layout"
+	"github.com/granary-dev/granary/persistence/datadir"
+	"github.com/granary-dev/granary/persistence/private"
 )
 
 // Options of a run. The zero value of a field means its default.

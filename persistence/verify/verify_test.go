@@ -460,8 +460,8 @@ func TestIndependent(t *testing.T) {
 	const module = "github.com/granary-dev/granary/"
 	for _, path := range strings.Fields(string(out)) {
 		if p, ok := strings.CutPrefix(path, module); ok && p != "persistence/verify" && p != "persistence/chunk" && p != "grains" &&
-			p != "internal/storage/datadir" && p != "internal/storage/private" && p != "internal/segment" &&
-			!strings.HasPrefix(p, "internal/archive") {
+			p != "persistence/datadir" && p != "persistence/private" && p != "persistence/segment" &&
+			!strings.HasPrefix(p, "persistence/archive") {
 			t.Errorf("depends on %s", p)
 		}
 	}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/routing"
-	"github.com/granary-dev/granary/persistence/entry"
+	"github.com/granary-dev/granary/internal/entry"
 	remotev1 "github.com/granary-dev/granary/proto/granary/remote/v1"
 )
 

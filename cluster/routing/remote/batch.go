@@ -8,7 +8,7 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/persistence/entry"
+	"github.com/granary-dev/granary/internal/entry"
 )
 
 // Limits of a batch. They are above what a gateway takes in, and there so that no bytes, of whatever node, can make this one

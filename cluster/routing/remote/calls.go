@@ -10,7 +10,7 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/routing"
-	"github.com/granary-dev/granary/internal/base/retry"
+	"github.com/granary-dev/granary/internal/retry"
 )
 
 // Limits of what is under way. They are bounds of memory and of waiting, not tuning knobs.

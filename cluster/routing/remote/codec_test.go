@@ -15,7 +15,7 @@ import (
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/catalog"
-	"github.com/granary-dev/granary/persistence/entry"
+	"github.com/granary-dev/granary/internal/entry"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
 	remotev1 "github.com/granary-dev/granary/proto/granary/remote/v1"
 )
@@ -168,7 +168,7 @@ func drawRead(t *rapid.T) *actors.Read {
 	return r
 }
 
-// drawRecord draws a record that can be written; persistence/entry tries them all.
+// drawRecord draws a record that can be written; internal/entry tries them all.
 func drawRecord(t *rapid.T) actors.HistoryRecord {
 	var h actors.HistoryRecord
 	fill(t, reflect.ValueOf(&h).Elem())

@@ -2,7 +2,7 @@
 //
 // Here live the form in which requests and answers travel between nodes, the tracker of the requests under way
 // ([Calls]), the [Router] of a node of a cluster, and its [Server], which answers for the shards that the node leads. Here
-// never live connections, goroutines or clocks: cluster/node hands in what carries bytes, who leads which shard, and the
+// never live connections, goroutines or clocks: node hands in what carries bytes, who leads which shard, and the
 // time.
 //
 // Invariant: each request is answered once. What may have been taken by a shard is not sent a second time, and what was

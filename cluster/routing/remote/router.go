@@ -10,7 +10,7 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/persistence/entry"
+	"github.com/granary-dev/granary/internal/entry"
 )
 
 // Link carries requests and answers to other nodes. What is handed in for one node arrives there in order or, behind a loss

@@ -13,7 +13,7 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/routing"
-	"github.com/granary-dev/granary/persistence/entry"
+	"github.com/granary-dev/granary/internal/entry"
 )
 
 // world is a few nodes, each with a Router, on virtual time and one goroutine. Shards are models: who leads one takes

@@ -20,14 +20,14 @@ export function bytes(n: Int64 = '0'): string {
   return `${decimal(Number(n) / 1024 ** power)} ${['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB', 'EiB'][power]}`;
 }
 
-/** Mirrors internal/base/monetary, which follows ISO 4217. Intl has the display digits of CLDR, which differ. */
+/** Mirrors internal/monetary, which follows ISO 4217. Intl has the display digits of CLDR, which differ. */
 export function minorDigits(currency: string): number {
   if (/^(BIF|CLP|DJF|GNF|ISK|JPY|KMF|KRW|PYG|RWF|UGX|UYI|VND|VUV|XAF|XOF|XPF)$/i.test(currency)) return 0;
   if (/^(BHD|IQD|JOD|KWD|LYD|OMR|TND)$/i.test(currency)) return 3;
   return /^(CLF|UYW)$/i.test(currency) ? 4 : 2;
 }
 
-/** Mirrors internal/base/monetary: only its name tells that an amount's field is in minor units. */
+/** Mirrors internal/monetary: only its name tells that an amount's field is in minor units. */
 export function inMinorUnits(field: string): boolean {
   const words = field.replace(/([a-z])([A-Z])/g, '$1 $2').split(/[^a-z]+/i);
   const unit =

@@ -15,13 +15,13 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/actors"
-	"github.com/granary-dev/granary/cluster/node"
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/cluster/routing/remote"
 	"github.com/granary-dev/granary/grains/catalog"
-	"github.com/granary-dev/granary/internal/testkit/testnode"
-	"github.com/granary-dev/granary/persistence/entry"
+	"github.com/granary-dev/granary/internal/entry"
+	"github.com/granary-dev/granary/node"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
+	"github.com/granary-dev/granary/test/testkit/testnode"
 )
 
 // wire is a link between two routers in one process: a queue and a goroutine for each direction, which may be lost.

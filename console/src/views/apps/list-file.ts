@@ -3,7 +3,7 @@ import Papa from 'papaparse';
 import type { ListSpec } from '../../lib/apps';
 import type { ListRow } from './lists';
 
-/** Lines that the CLI interprets or refuses (internal/dataset/key_line.go). As keys, they would match no event. */
+/** Lines that the CLI interprets or refuses (dataset/key_line.go). As keys, they would match no event. */
 const otherFormats = [
   /[",;|\t]| #| \/\//, // quotes, several values or a comment after a key
   /^(?:[#!].* |!(?:$|-)|#[^\p{L}\p{N}_]|\/\/(?:$| )|\[adblock.*\]$)/iu, // a comment line

@@ -36,7 +36,7 @@ function fieldTexts(spec: Spec, fields: Field[], json: string) {
   return new Map(read.map(({ name, value }) => [name, String(value ?? '')]));
 }
 
-/** Returns an event's currency, or ''. The names are those of internal/kinds/app/spec/display.go. */
+/** Returns an event's currency, or ''. The names are those of grains/app/spec/display.go. */
 export function currencyOfEvent(spec: Spec, type: string, json: string) {
   const { fields = [] } = spec.events?.find((e) => e.name === type) ?? {};
   const field = fields.find(({ name }) => /^((tx|transaction)_?)?currency(_?code)?$|^ccy$/i.test(name));

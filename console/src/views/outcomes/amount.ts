@@ -1,4 +1,4 @@
-// Finds the amount and currency of a type of event. Mirrors internal/kinds/app/plan/amount.go.
+// Finds the amount and currency of a type of event. Mirrors grains/app/plan/amount.go.
 import type { Spec } from '../../lib/apps';
 
 export interface Amount {

@@ -40,7 +40,7 @@ const (
 // here may change from one minor version to the next but one.
 //
 // A call that is refused carries one google.rpc.ErrorInfo of the domain "granary.dev"; its reasons stand in the package
-// cluster/transport.
+// cluster/network/transport.
 type PeerServiceClient interface {
 	// Link carries everything that one node sends to another while both are up; each node dials each other one. The first
 	// message of the caller holds nothing but its hello, the only answer is the hello of the node that was called, and
@@ -201,7 +201,7 @@ func (c *peerServiceClient) Ready(ctx context.Context, in *ReadyRequest, opts ..
 // here may change from one minor version to the next but one.
 //
 // A call that is refused carries one google.rpc.ErrorInfo of the domain "granary.dev"; its reasons stand in the package
-// cluster/transport.
+// cluster/network/transport.
 type PeerServiceServer interface {
 	// Link carries everything that one node sends to another while both are up; each node dials each other one. The first
 	// message of the caller holds nothing but its hello, the only answer is the hello of the node that was called, and

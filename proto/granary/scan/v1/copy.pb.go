@@ -21,7 +21,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// CopyIndex describes the columnar copy of a segment. Package internal/query/columns specifies the format.
+// CopyIndex describes the columnar copy of a segment. Package cluster/history/columns specifies the format.
 type CopyIndex struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The checksum of the segment.

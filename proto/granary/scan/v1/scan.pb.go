@@ -98,7 +98,7 @@ func (Source) EnumDescriptor() ([]byte, []int) {
 	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{0}
 }
 
-// PageRequest asks a shard's leader for the next rows of a scan. Package internal/query/scan describes the selection.
+// PageRequest asks a shard's leader for the next rows of a scan. Package cluster/history/scan describes the selection.
 type PageRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// What to read.
@@ -825,7 +825,7 @@ func (x *Page) GetGroups() *Groups {
 	return nil
 }
 
-// Grouping says which events a caller cannot tell apart. Package internal/query/group applies it. A leader ignores a
+// Grouping says which events a caller cannot tell apart. Package cluster/history/group applies it. A leader ignores a
 // grouping that has a source, unit or zone that it does not know.
 type Grouping struct {
 	state protoimpl.MessageState `protogen:"open.v1"`

@@ -1,0 +1,129 @@
+package erase
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/granary-dev/granary/apps/registry"
+	"github.com/granary-dev/granary/apps/stored/eventlog"
+	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/plan"
+)
+
+// findLabels notes the events that label those of some erased grains, but are stored with another entity or in a shared
+// grain. It has to scan, because a case does not know the retracted ones. An event of another key of the same entity
+// belongs to that key.
+func (s *survey) findLabels(ctx context.Context, owners []string) error {
+	cases := map[string]bool{}
+	for _, owner := range owners {
+		keys, err := s.casesOf(ctx, owner)
+		if err != nil {
+			return err
+		}
+		for _, key := range keys {
+			cases[key] = true
+			s.erased[plan.LabelStore(key)] = true
+			s.labelStores = append(s.labelStores, plan.LabelStore(key))
+		}
+	}
+	if len(cases) == 0 {
+		return nil
+	}
+	types, err := s.labelsElsewhere(ctx)
+	if err != nil {
+		return err
+	}
+	return s.searchLabels(ctx, types, cases, s.noteIndirect)
+}
+
+// findKeptLabels notes the labels of a person's remaining events, such as the refund of an order on a shared computer.
+// They are not remembered, because those events lead to them again.
+func (s *survey) findKeptLabels(ctx context.Context) error {
+	if !s.isPerson {
+		return nil
+	}
+	cases := map[string]bool{}
+	for _, owner := range slices.DeleteFunc(s.keptGrains(), s.isItemGrain) {
+		keys, err := s.casesOf(ctx, owner)
+		if err != nil {
+			return err
+		}
+		for _, key := range keys {
+			cases[key] = true
+		}
+	}
+	if len(cases) == 0 {
+		return nil
+	}
+	return s.searchLabels(ctx, s.references.Labels(), cases, func(e *eventlog.Event) {
+		s.note(e.RecordID, e.Type, s.found[e.Owner][e.Seq].hash)
+	})
+}
+
+// searchLabels visits the events of some types that label any of some cases.
+func (s *survey) searchLabels(ctx context.Context, types map[string][]*plan.Reference, cases map[string]bool,
+	visit func(*eventlog.Event),
+) error {
+	for event, err := range s.search(ctx, types, nil) {
+		if err != nil {
+			return err
+		}
+		labelsCase := func(r *plan.Reference) bool { return cases[plan.CaseKey(s.name, r.Labelled, r.Read(event.Json))] }
+		_, entity, _ := plan.SplitKey(event.Owner)
+		if entity != s.entity.GrainName() && slices.ContainsFunc(types[event.Type], labelsCase) {
+			visit(event)
+		}
+	}
+	return nil
+}
+
+// labelsElsewhere leaves out the types of events that have always been stored with the entity or in a label store.
+func (s *survey) labelsElsewhere(ctx context.Context) (map[string][]*plan.Reference, error) {
+	types := s.references.Labels()
+	for _, event := range s.app.Active.Events {
+		if len(types[event.Name]) != 1 || event.HasOtherOwner(s.entity.GrainName()) {
+			continue
+		}
+		stored, err := s.Locate.NewLocator(ctx, s.app, event)
+		if err != nil {
+			return nil, err
+		}
+		if stored.Labelling {
+			delete(types, event.Name)
+		}
+	}
+	return types, nil
+}
+
+// casesOf returns the keys of the cases whose labels belong to a grain's erased or found events, and their aliases.
+func (s *survey) casesOf(ctx context.Context, owner string) (all []string, _ error) {
+	if !s.app.State.HasCases || len(s.references.Labels()) == 0 {
+		return nil, nil
+	}
+	c := &closer{grains: s.Grains, app: s.app, owners: map[string][]string{}}
+	owners := []string{owner}
+	for r, err := range s.records(ctx, owner) {
+		if err != nil {
+			return nil, err
+		}
+		if _, isFound := s.found[owner][r.Seq]; !isFound && !s.erased[owner] {
+			continue
+		}
+		keys, err := app.CasesOf(s.app.App, &r.Record)
+		if err != nil {
+			return nil, err
+		}
+		for _, key := range keys {
+			c.owners[key] = owners
+		}
+	}
+	for keys := range slices.Chunk(slices.Sorted(maps.Keys(c.owners)), registry.MaxEvents) {
+		owned, err := c.ownedCases(ctx, keys)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, owned...)
+	}
+	return all, nil
+}

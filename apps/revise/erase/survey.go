@@ -1,0 +1,226 @@
+package erase
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"slices"
+
+	"google.golang.org/grpc/codes"
+
+	"github.com/granary-dev/granary/apps/registry"
+	"github.com/granary-dev/granary/cluster/routing/answer"
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/plan"
+	"github.com/granary-dev/granary/grains/app/spec"
+	"github.com/granary-dev/granary/internal/spelling"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+// survey is what the deletion of a key erases and leaves. It is complete before anything is deleted, because only the
+// key's history leads to some of the remaining events.
+type survey struct {
+	*Service
+	name   string
+	app    *registry.App
+	entity *plan.Entity
+	// key is a grain key.
+	key string
+	// oneGeneration says that the request has the form ENTITY@GENERATION.
+	oneGeneration bool
+	// isPerson says that the request has with_owners, and that the key may be a person's.
+	isPerson   bool
+	references plan.References
+	// keyReaders find the entity's keys, by the type of event.
+	keyReaders map[string][]*plan.Reference
+
+	// These grain keys are deleted. own has the key, followed by its old and dependent keys. owners has the exclusive
+	// grains, and ownerDependents the keys that contain theirs. unmarked has equal keys that may be someone else's.
+	own, owners, ownerDependents, unmarked []string
+	// erased has the grains whose events are deleted, including the label stores.
+	erased      map[string]bool
+	labelStores []string
+	// cleared names the entities in which only dependent keys have counted those events.
+	cleared []string
+
+	// found has the events that were outside those grains when they were found, by owner and seq.
+	found map[string]map[uint64]foundEvent
+	// exclusive has the keys of found that store nobody else's events.
+	exclusive map[string]bool
+	// remembered has the hashes that earlier deletions of the key have journaled.
+	remembered map[uint64]bool
+	// kept describes the keys of found that are not erased.
+	kept map[string]contents
+	// named has other grain keys of the key's events, and personal those that nobody else is known to have used.
+	named    map[string]bool
+	personal []string
+	// actors has the grain keys of the actors that have had the key's events.
+	actors map[string]bool
+
+	response *appv1.DeleteEntityResponse
+}
+
+// survey checks a request, and deletes nothing.
+func (s *Service) survey(ctx context.Context, req *appv1.DeleteEntityRequest) (*survey, error) {
+	a, err := s.Apps.LoadFresh(ctx, req.App)
+	if err != nil {
+		return nil, err
+	}
+	v := &survey{Service: s, name: req.App, app: a, erased: map[string]bool{}, exclusive: map[string]bool{},
+		found: map[string]map[uint64]foundEvent{}, remembered: map[uint64]bool{},
+		kept: map[string]contents{}, named: map[string]bool{}, actors: map[string]bool{},
+		response: &appv1.DeleteEntityResponse{Searched: true}}
+	err = v.resolveKey(req)
+	if err != nil {
+		return nil, err
+	}
+	v.isPerson = req.WithOwners && v.mayBePerson()
+	steps := []func(context.Context) error{v.prepare, v.addOwn, v.recall, v.findOwn, v.classify}
+	if req.WithOwners {
+		steps = append(steps, v.addOwners, v.findKeptLabels)
+	}
+	steps = append(steps, v.countErased, v.inspectKept, v.findKeptDependents, v.findPersonalKeys)
+	for _, step := range append(steps, v.reportActors, v.checkExistence, v.findTraces) {
+		err := step(ctx)
+		if err != nil {
+			return nil, err
+		}
+	}
+	v.reportRemaining()
+	return v, nil
+}
+
+func (s *survey) resolveKey(req *appv1.DeleteEntityRequest) (err error) {
+	// The grains of an earlier version may store events that have to be erased.
+	const earlier = "to delete a key of an earlier version, use granary grain delete " + app.EntityKind + "/APP/ENTITY/KEY"
+	a := s.app
+	named := cmp.Or(a.Active.Entity(req.Entity), a.Newest().Entity(req.Entity))
+	s.entity = cmp.Or(named, plan.FindGeneration(a.State, req.Entity))
+	s.oneGeneration = named == nil
+	if s.entity == nil {
+		return answer.InvalidCode(codes.NotFound, registry.UnknownEntity, "entity", "%s; %s",
+			spelling.Unknown("entity", req.Entity, spec.Names(a.Active.Entities)), earlier)
+	}
+	active, newest := s.active(), a.Newest().ByGrainName(s.entity.GrainName())
+	if named != nil && active != nil && newest != nil && active.Generation != newest.Generation {
+		return &answer.Refusal{Code: codes.FailedPrecondition, Reason: registry.KeyChanging, Message: fmt.Sprintf(
+			"version %d changes the key of %s, so the key may stand for two people; repeat the deletion with the new key "+
+				"once that version is active, or roll it back", a.Pending.Number, s.entity.Name)}
+	}
+	s.key, err = s.entity.ParseKey(req.Key)
+	if err != nil {
+		return answer.Invalid(registry.InvalidKey, "key", "%v; %s", err, earlier)
+	}
+	return nil
+}
+
+// active returns the entity in the active version, or nil.
+func (s *survey) active() *plan.Entity { return s.app.Active.ByGrainName(s.entity.GrainName()) }
+
+// isItem reports whether the key stands for a product, so that the events which name it are other people's.
+func (s *survey) isItem() bool { return s.active() != nil && s.app.Active.IsItem(s.active()) }
+
+// clientKey returns the key as clients write it.
+func (s *survey) clientKey() string { return s.key[len(s.entity.Prefix):] }
+
+// prepare reads the app's versions, and waits for the lines, aliases and samples that are on their way.
+func (s *survey) prepare(ctx context.Context) (err error) {
+	s.references, err = s.Locate.References(ctx, s.app)
+	if err != nil {
+		return err
+	}
+	ofKey := s.references
+	for _, g := range plan.Generations(s.app.State) {
+		if s.oneGeneration && plan.Prefix(g.App, g.Entities[0]) == s.entity.Prefix {
+			ofKey, err = plan.References{Events: ofKey.Events}.With(g)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	s.keyReaders = ofKey.Keys(s.entity.GrainName())
+	return s.drain(ctx, s.name, nil)
+}
+
+// addOwn adds the grains that every deletion of the key erases.
+func (s *survey) addOwn(ctx context.Context) error {
+	s.addOwnGrain(s.key)
+	if !s.oneGeneration {
+		err := s.addOldKeys(ctx)
+		if err != nil {
+			return err
+		}
+	}
+	dependents, err := s.dependentsOf(ctx, s.entity, s.key)
+	for _, key := range dependents {
+		s.addOwnGrain(key)
+	}
+	return err
+}
+
+func (s *survey) addOwnGrain(key string) {
+	if !s.erased[key] {
+		s.own = append(s.own, key)
+		s.erased[key] = true
+	}
+}
+
+func (s *survey) findOwn(ctx context.Context) error {
+	err := s.findLabels(ctx, s.own)
+	if err != nil {
+		return err
+	}
+	return s.findKey(ctx)
+}
+
+func (s *survey) checkExistence(ctx context.Context) error {
+	for _, key := range slices.Concat(s.own, s.owners, s.unmarked) {
+		get, err := s.Grains.StartGet(ctx, app.EntityGrain(key))()
+		if err != nil && answer.Of(err).Reason != answer.LogicMissing {
+			return err
+		}
+		if err != nil || get.Seq > 0 { // a suspended grain cannot be read
+			s.response.Existed = true
+			break
+		}
+	}
+	return nil
+}
+
+// execute deletes a grain only after those that a repeated survey could not find without it.
+func (s *survey) execute(ctx context.Context) error {
+	err := s.remember(ctx)
+	if err != nil {
+		return err
+	}
+	err = s.confirmOwners(ctx)
+	if err != nil {
+		return err
+	}
+	e := s.newErasure(s.name)
+	_, err = e.deleteGrains(ctx, slices.Concat(s.ownerDependents, s.owners, s.own)...)
+	if err != nil {
+		return err
+	}
+	for _, key := range s.unmarked {
+		_, err := s.Grains.DeleteGrain(ctx, grains.Ref{Kind: app.EntityKind, Key: key})
+		if err != nil {
+			return err
+		}
+	}
+	return s.markPerson(ctx)
+}
+
+// markPerson lets synced copies remove the expired events that name a person, whoever owned them.
+func (s *survey) markPerson(ctx context.Context) error {
+	if !s.isPerson {
+		return nil
+	}
+	const finished = math.MaxUint64 // a marker without a seq would start a deletion
+	marker := &pb.Deletion{Hash: app.KeyHash(app.PersonKey(s.key)), Seq: finished}
+	_, err := s.Grains.CommitToAll(ctx, marker, app.DeletionsKind+"/"+s.name)
+	return err
+}

@@ -1,0 +1,82 @@
+package outbox
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/cluster/routing/shardcall"
+	"github.com/granary-dev/granary/grains/app/actor"
+	pb "github.com/granary-dev/granary/proto/granary/actor/v1"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+)
+
+// maxCounted bounds the outboxes of one lane that a status reads on one shard.
+const maxCounted = 1000
+
+// Waiting counts the outboxes of an app by their lanes. With an error, it has those of the shards that it could read.
+func (s *Service) Waiting(ctx context.Context, app string) (map[string]*appv1.RequestStatus, error) {
+	lanes := map[string]*appv1.RequestStatus{}
+	shards := s.Grains.AllShards()
+	pages, reads := make([]*actors.Reminders, len(shards)), make([]shardcall.Pending, len(shards))
+	start := func(i int, after string) {
+		pages[i] = &actors.Reminders{Kind: actor.OutboxKind, Prefix: app + "/", AfterKey: after, Limit: maxCounted,
+			Bytes: 1 << 20}
+		reads[i] = s.Grains.Start(shards[i], &actors.Read{Reminders: pages[i]})
+	}
+	for i := range shards {
+		start(i, "")
+	}
+	var failed error
+	for i := range shards {
+		for {
+			err := reads[i].Wait(ctx)
+			if err == nil {
+				err = count(lanes, pages[i].Pending)
+			}
+			failed = cmp.Or(err, failed)
+			if err != nil || !pages[i].More {
+				break
+			}
+			_, lane, _ := actor.SplitKey(pages[i].Pending[len(pages[i].Pending)-1].Key)
+			lanes[lane].More = true
+			start(i, actor.Prefix(app, lane)+"~") // after the lane's keys, so that a long one hides no other
+		}
+	}
+	return lanes, failed
+}
+
+func count(lanes map[string]*appv1.RequestStatus, reminders []actors.PendingReminder) error {
+	for _, reminder := range reminders {
+		due := &pb.Due{}
+		err := due.UnmarshalVT(reminder.Payload)
+		if err != nil {
+			return err
+		}
+		_, lane, _ := actor.SplitKey(reminder.Key)
+		status := StatusOf(lanes, lane)
+		status.Waiting++
+		if since := time.UnixMicro(due.Since); status.Oldest == nil || since.Before(status.Oldest.AsTime()) {
+			status.Oldest = timestamppb.New(since)
+		}
+		if due.Failure != "" {
+			status.Retrying++
+			status.RetryReason = due.Failure
+		}
+	}
+	return nil
+}
+
+// StatusOf returns the status of a lane, which it adds if it is missing.
+func StatusOf(lanes map[string]*appv1.RequestStatus, lane string) *appv1.RequestStatus {
+	if lanes[lane] == nil {
+		lanes[lane] = &appv1.RequestStatus{}
+		if lane != actor.EventLane {
+			lanes[lane].Endpoint = lane
+		}
+	}
+	return lanes[lane]
+}

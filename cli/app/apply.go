@@ -1,0 +1,326 @@
+package app
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/granary-dev/granary/apps/write/outbox"
+	"github.com/granary-dev/granary/cli"
+	"github.com/granary-dev/granary/grains/app/spec"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+)
+
+const applyHelp = `
+
+At a terminal, it asks before it undoes someone else's changes, adds an unusual outcome that is not a stop, or ends
+the decisions of an event. Elsewhere it only warns, so pass --if-version in scripts.
+
+JSON output: app, version, dryRun, unchanged, backfill (the version needs one), active, warnings, and changes with
+action, item, name, detail and backfill. With --wait, awaitedLists has the lists that keep the version pending.
+scriptsWait is true if changed scripts wait for the backfill.`
+
+// applier is what apply and rollback share.
+type applier struct {
+	app          *cli.App
+	target       *cli.Target
+	dryRun, wait bool
+	yes          bool
+	ifVersion    uint32
+	message      string
+	// shown has the warnings that were printed before the question.
+	shown []string
+	// origin says where the file came from, if not from the user.
+	origin string
+}
+
+func (p *applier) command(cmd *cobra.Command) *cobra.Command {
+	cmd.Long += applyHelp
+	cmd.Flags().BoolVar(&p.dryRun, "dry-run", false, "show what would change, and change nothing")
+	cmd.Flags().BoolVar(&p.wait, "wait", false, "wait until the version is active, or needs the rows of a new list")
+	cmd.Flags().Uint32Var(&p.ifVersion, "if-version", 0,
+		"fail unless the newest version has this `number`; 0 for a new app")
+	cmd.Flags().StringVarP(&p.message, "message", "m", "", "`text` that says why the app changes, for its history")
+	cmd.Flags().BoolVarP(&p.yes, "yes", "y", false, "do not ask at a terminal")
+	return cmd
+}
+
+func applyCommand(a *cli.App, t *cli.Target) *cobra.Command {
+	p := &applier{app: a, target: t}
+	return p.command(&cobra.Command{
+		Use:   "apply FILE",
+		Short: "Check an app file and apply it as a new version",
+		Long: `Checks an app file, prints what changes, and applies it; - is standard input. Applying the same file again
+changes nothing. New features are backfilled from the stored events, and the earlier version is served until then.
+
+Scripts and imported models are read relative to FILE, or for - to the working directory. Scripts go live with their
+version. If only a script differs from a version that is being backfilled, it goes live at once, unless that version
+changes an actor too.`,
+		Example: `  granary app apply app.yaml --dry-run
+  granary app apply app.yaml --wait
+  granary app apply app.yaml --if-version 4 --message 'Lower the daily limit'`,
+		Args: cli.ExactArgs(1, "one app file, or - for standard input"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			file, _, err := checkFile(a, args[0]) // the response has the warnings
+			if err != nil {
+				return err
+			}
+			models, err := file.ModelFiles(cmd.Context(), t.For(cmd))
+			if err != nil {
+				return err
+			}
+			return p.apply(cmd, file.Source, models, file.Spec)
+		},
+	})
+}
+
+func rollbackCommand(a *cli.App, t *cli.Target) *cobra.Command {
+	p := &applier{app: a, target: t}
+	return p.command(&cobra.Command{
+		Use:   "rollback APP [VERSION]",
+		Short: "Apply an earlier version again",
+		Long: `Applies the file of an earlier version as a new version. The default is the version before the newest, which
+cancels a backfill that the newest has started. Features that had been removed are backfilled again.
+The cluster keeps the imported models and the scripts, so their files are not needed. Actors keep their states.
+A learnt model is not rolled back: see "granary app models".`,
+		Example: `  granary app rollback payments
+  granary app rollback payments 3 --wait`,
+		Args:              argsBetween(1, 2, "an app name and optionally a version"),
+		ValidArgsFunction: Complete(t, nil),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			number, err := rollbackVersion(cmd, t, args)
+			if err != nil {
+				return err
+			}
+			v, err := fetchVersion(cmd, t, args[0], number)
+			if err != nil {
+				return err
+			}
+			p.origin = fmt.Sprintf(" (the file of version %d)", number)
+			var models []*appv1.ModelFile
+			for _, m := range v.GetSpec().GetModels() {
+				if m.Digest != "" {
+					models = append(models, &appv1.ModelFile{Path: m.File, Digest: m.Digest})
+				}
+			}
+			return p.apply(cmd, v.GetSource(), models, v.GetSpec())
+		},
+	})
+}
+
+func rollbackVersion(cmd *cobra.Command, t *cli.Target, args []string) (uint32, error) {
+	if len(args) == 2 {
+		number, err := strconv.ParseUint(args[1], 10, 32)
+		if err != nil {
+			return 0, cli.Usage(cmd, "invalid version %q: want a number from granary app history", args[1])
+		}
+		return uint32(number), nil
+	}
+	app, err := fetch(cmd.Context(), t.For(cmd), args[0])
+	if err != nil {
+		return 0, err
+	} else if Newest(app).GetNumber() < 2 {
+		return 0, cli.Fail("", "app rollback: %s has no earlier version", args[0])
+	}
+	return Newest(app).GetNumber() - 1, nil
+}
+
+func fetchVersion(cmd *cobra.Command, t *cli.Target, app string, number uint32) (*appv1.AppVersion, error) {
+	req := &appv1.GetAppVersionRequest{App: app, Version: number}
+	r, err := appv1.NewAppServiceClient(t.For(cmd)).GetAppVersion(cmd.Context(), req)
+	return r.GetVersion(), err
+}
+
+type applyView struct {
+	App       string       `json:"app"`
+	Version   uint32       `json:"version"`
+	DryRun    bool         `json:"dryRun"`
+	Unchanged bool         `json:"unchanged"`
+	Backfill  bool         `json:"backfill"`
+	Active    bool         `json:"active"`
+	Warnings  []string     `json:"warnings"`
+	Changes   []changeView `json:"changes"`
+	// ScriptsWait is set if changed scripts do not run until the backfill has ended.
+	ScriptsWait bool `json:"scriptsWait,omitempty"`
+	// AwaitedLists have ended the wait, because a script loads them only after the apply.
+	AwaitedLists []string `json:"awaitedLists,omitempty"`
+}
+
+type changeView struct {
+	Action   string `json:"action"`
+	Item     string `json:"item"`
+	Name     string `json:"name"`
+	Detail   string `json:"detail"`
+	Backfill bool   `json:"backfill"`
+}
+
+func (p *applier) apply(cmd *cobra.Command, source string, models []*appv1.ModelFile, checked *appv1.Spec) error {
+	req := &appv1.ApplyAppRequest{Source: source, Files: models, DryRun: p.dryRun, Message: p.message, Author: p.author(),
+		Scripts: spec.ScriptsOf(checked)}
+	if cmd.Flags().Changed("if-version") {
+		req.ExpectedVersion = &p.ifVersion
+	}
+	if p.atTerminal() && !p.yes && !p.dryRun {
+		if err := p.confirm(cmd, req); err != nil {
+			return withEndpointHint(err, checked)
+		}
+	}
+	r, err := appv1.NewAppServiceClient(p.target.For(cmd)).ApplyApp(cmd.Context(), req)
+	if err != nil {
+		return withEndpointHint(err, checked)
+	}
+	v := &applyView{App: r.App, Version: r.Version, DryRun: p.dryRun, Unchanged: r.Unchanged, Backfill: r.Backfill,
+		Active: !r.Backfill && (r.Unchanged || !p.dryRun), Warnings: orEmpty(r.Warnings), Changes: []changeView{},
+		ScriptsWait: r.ScriptsWait}
+	for _, c := range r.Changes {
+		v.Changes = append(v.Changes, changeView{c.Action, c.Item, c.Name, c.Detail, c.Backfill})
+	}
+	if !p.app.JSON() {
+		if err := p.print(v); err != nil {
+			return err
+		}
+	}
+	if p.wait && v.Backfill && !p.dryRun {
+		if err := p.awaitActive(cmd.Context(), v); err != nil {
+			return err
+		}
+		if len(v.AwaitedLists) > 0 {
+			return p.app.Resultf(v, "version %d of %s stays pending until you load or clear %s", v.Version, v.App,
+				strings.Join(v.AwaitedLists, ", "))
+		}
+		v.Active, v.ScriptsWait = true, false
+		return p.app.Resultf(v, "version %d of %s is active", v.Version, v.App)
+	} else if p.app.JSON() {
+		return p.app.PrintJSON(v)
+	}
+	return nil
+}
+
+func (p *applier) print(v *applyView) error {
+	a, text := p.app, fmt.Sprintf("version %d of %s%s", v.Version, v.App, p.origin)
+	switch {
+	case v.Unchanged:
+		text = fmt.Sprintf("%s is unchanged at version %d", v.App, v.Version)
+	case v.DryRun:
+		text = "would apply " + text
+	default:
+		text = "applied " + text
+	}
+	count, backfilled := map[string]int{}, 0
+	table := a.NewTable("ACTION", "ITEM", "NAME", "BACKFILL", "DEFINITION")
+	for _, c := range v.Changes {
+		backfill := "-"
+		if count[c.Item]++; c.Backfill {
+			backfill, backfilled = "yes", backfilled+1
+		}
+		if v.Version > 1 && !v.Unchanged {
+			if err := table.Row(c.Action, c.Item, c.Name, backfill, cli.Dash(c.Detail)); err != nil {
+				return err
+			}
+		}
+	}
+	switch {
+	case v.Version == 1 && !v.Unchanged:
+		text += " with " + contentsText(count, v.Changes)
+	case v.Backfill && backfilled == 0:
+		text += "; it becomes active once its models are trained for it"
+	case v.Backfill:
+		text += "; it becomes active after the backfill of " + cli.Plural(backfilled, "feature")
+	case len(v.Changes) == 0 && !v.Unchanged:
+		text += "; no definition differs from the active version"
+	}
+	switch {
+	case v.ScriptsWait:
+		text += "\nits changes to actors wait until it is active"
+	case v.Backfill && count["actor"] > 0 && v.DryRun:
+		text += "\nits scripts would go live at once"
+	case v.Backfill && count["actor"] > 0:
+		text += "\nits scripts are live already"
+	}
+	if v.Backfill && count["endpoint"] > 0 {
+		text += "\nits changes to endpoints wait until it is active"
+	}
+	if err := table.Flush(); err != nil {
+		return err
+	}
+	if _, err := fmt.Fprintln(a.Out, text); err != nil {
+		return err
+	}
+	for _, warning := range v.Warnings {
+		if !slices.Contains(p.shown, warning) {
+			printWarning(a, warning)
+		}
+	}
+	if v.Backfill && !v.DryRun && !p.wait {
+		fmt.Fprintln(a.Err, "next: granary app show", v.App)
+	}
+	return nil
+}
+
+// contentsText describes a first version, given the number of its items of each type.
+func contentsText(count map[string]int, changes []changeView) string {
+	var parts []string
+	if count["event"] > 0 || count["actor"] == 0 {
+		parts = []string{cli.Plural(count["event"], "event type"), cli.Plural(count["feature"], "feature")}
+	}
+	for _, item := range []string{"actor", "endpoint"} {
+		var names []string
+		for _, c := range changes {
+			if c.Item == item {
+				names = append(names, c.Name)
+			}
+		}
+		switch {
+		case len(names) == 1:
+			parts = append(parts, "the "+item+" "+names[0])
+		case len(names) > 1:
+			parts = append(parts, "the "+item+"s "+strings.Join(names, ", "))
+		}
+	}
+	last := len(parts) - 1
+	if last == 0 {
+		return parts[0]
+	}
+	return strings.Join(parts[:last], ", ") + " and " + parts[last]
+}
+
+// withEndpointHint describes a connectors file that allows all of an app's endpoints, if one was refused.
+func withEndpointHint(err error, s *appv1.Spec) error {
+	f := cli.AsFailure(err)
+	if f.Reason != outbox.EndpointRefused {
+		return err
+	}
+	var urls []string
+	for _, e := range s.Endpoints {
+		urls = append(urls, strconv.Quote(e.Url))
+	}
+	f.Next += ", such as 'webhooks: {allow: [" + cli.Plain(strings.Join(urls, ", ")) + "], secrets_dir: secrets}', " +
+		`where secrets/default has the output of: echo "whsec_$(head -c 32 /dev/urandom | base64)"`
+	return f
+}
+
+func (p *applier) awaitActive(ctx context.Context, v *applyView) error {
+	return watch(ctx, p.app, p.target, v.App, "the backfill", func(app *appv1.App) (string, error) {
+		switch {
+		case app.GetActive().GetNumber() == v.Version && len(app.CatchingUp) > 0:
+			return "adding the latest decisions to " + strings.Join(app.CatchingUp, ", "), nil
+		case app.GetActive().GetNumber() == v.Version:
+			return "", nil
+		case app.GetPending().GetNumber() == v.Version && p.wait && len(app.Backfill.GetAwaitedLists()) > 0:
+			v.AwaitedLists = app.Backfill.AwaitedLists
+			return "", nil
+		case app.GetPending().GetNumber() == v.Version && app.Backfill.GetBlocked() != "":
+			return "", cli.Fail(app.Backfill.Remedy, "%s", app.Backfill.Blocked)
+		case app.GetPending().GetNumber() == v.Version:
+			return "backfill: " + progressText(app.Backfill), nil
+		case Newest(app).GetNumber() < v.Version:
+			return "", cli.Fail("granary app ls", "%s was deleted during the backfill", v.App)
+		}
+		return "", cli.Fail("granary app history "+v.App, "another apply replaced version %d of %s with version %d",
+			v.Version, v.App, Newest(app).Number)
+	})
+}

@@ -1,0 +1,151 @@
+package app
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/granary-dev/granary/apps/write/actorcall"
+	"github.com/granary-dev/granary/cli"
+	"github.com/granary-dev/granary/cluster/routing/answer"
+	"github.com/granary-dev/granary/grains/app/actor"
+	"github.com/granary-dev/granary/grains/app/document"
+	"github.com/granary-dev/granary/internal/retry"
+	"github.com/granary-dev/granary/internal/rpcretry"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+)
+
+type resultView struct {
+	Result    json.RawMessage `json:"result"`
+	ID        string          `json:"id"`
+	Duplicate bool            `json:"duplicate"`
+}
+
+func callCommand(a *cli.App, t *cli.Target) *cobra.Command {
+	var id string
+	cmd := &cobra.Command{
+		Use:   "call APP ACTOR/KEY METHOD [JSON]",
+		Short: "Call a method of an actor",
+		Long: `Calls a method, and prints its result as JSON. The arguments are a JSON object; - reads it from standard input.
+Integers are exact.
+
+The command waits for a deferred result and retries temporary errors, until --timeout. Its attempts share an
+idempotency key, so the method runs once. A repeat with the same --id within 24 hours returns the first result.
+
+The exit code is 1 if the script rejects the call (reason REJECTED) or fails (SCRIPT_FAILED). Neither changes the actor.
+
+JSON output: result, id, and duplicate (an earlier attempt had the id).`,
+		Example: `  granary app call bank wallet/ada deposit '{"cents": 500}'
+  granary app call bank wallet/ada transfer '{"to": "bob", "cents": 200}' --id order-17`,
+		Args:              argsBetween(3, 4, "an app, ACTOR/KEY, a method and optionally JSON in single quotes"),
+		ValidArgsFunction: completeActor(t, true),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if !cmd.Flags().Changed("id") {
+				id = rand.Text()
+			}
+			req, err := callRequest(cmd, a, args, id)
+			if err != nil {
+				return err
+			}
+			res, err := callActor(cmd.Context(), t, req)
+			if err != nil {
+				return err
+			}
+			if a.JSON() {
+				return a.PrintJSON(resultView{json.RawMessage(res.Json), id, res.Duplicate})
+			}
+			return a.PrintJSONLine(json.RawMessage(res.Json))
+		},
+	}
+	cmd.Flags().StringVar(&id, "id", "", "idempotency `key` of the call (default: a random one)")
+	return cmd
+}
+
+func callRequest(cmd *cobra.Command, a *cli.App, args []string, id string) (*appv1.CallActorRequest, error) {
+	if id == "" {
+		return nil, cli.Usage(cmd, "--id is empty; give it a value, or leave it out")
+	}
+	name, key, err := splitActor(cmd, args[1])
+	if err != nil {
+		return nil, err
+	}
+	arguments, err := readArguments(cmd, a, append(args, document.Object)[3])
+	return &appv1.CallActorRequest{App: args[0], Actor: name, Key: key, Method: args[2], Json: arguments,
+		RequestId: id}, err
+}
+
+// readArguments returns the JSON object in text, or for "-" the one on standard input.
+func readArguments(cmd *cobra.Command, a *cli.App, text string) (string, error) {
+	if text == "-" {
+		if a.Screen.InTerminal {
+			fmt.Fprintln(a.Err, "type JSON; Ctrl-D ends")
+		}
+		data, err := io.ReadAll(io.LimitReader(a.In, actor.MaxArgumentBytes+1))
+		if err != nil {
+			return "", err
+		}
+		text = string(data)
+	}
+	if len(text) > actor.MaxArgumentBytes {
+		return "", cli.Usage(cmd, "the arguments are larger than %d KiB", actor.MaxArgumentBytes>>10)
+	}
+	text = strings.TrimPrefix(text, "\ufeff")
+	value, err := document.Parse(text)
+	if err == nil && value.Json == document.Object {
+		return text, nil
+	}
+	f := cli.Usage(cmd, "the arguments are not a JSON object")
+	if err != nil {
+		f = cli.Usage(cmd, "the arguments: %w", err)
+	}
+	f.Next = `name them in an object in single quotes, as in '{"cents": 5}'`
+	return "", f
+}
+
+// callActor repeats a call after temporary errors, but fails at once if no node has ever answered.
+func callActor(ctx context.Context, t *cli.Target, req *appv1.CallActorRequest) (*appv1.CallActorResponse, error) {
+	conn, err := t.Dial()
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+	ctx, cancel := conn.WithTimeout(ctx)
+	defer cancel()
+	backoff := retry.Backoff{Within: conn.Timeout}
+	for first := true; ; first = false {
+		res, err := appv1.NewActorServiceClient(conn).CallActor(ctx, req)
+		if err == nil {
+			return res, nil
+		}
+		if first && conn.IsDown(err) && !conn.MayBeBack(err) {
+			return nil, conn.Failure("app call", err)
+		}
+		st := status.Convert(err)
+		if !rpcretry.Temporary(err) || !backoff.Wait(ctx, rpcretry.Delay(st.Proto())) {
+			return nil, explainCall(conn.Failure("app call", err), st.Code(), req)
+		}
+	}
+}
+
+// explainCall replaces the advice that is meant for kinds in Go.
+func explainCall(f *cli.Failure, code codes.Code, req *appv1.CallActorRequest) *cli.Failure {
+	switch {
+	case rpcretry.Allowed(code), code == codes.Canceled:
+		f.Next = "the call may still take effect; for its result, repeat it with --id=" +
+			cli.Plain(cli.ShellQuote(req.RequestId))
+	case f.Reason == answer.Rejected, f.Reason == actorcall.ActorDeleted:
+		f.Next = ""
+	case f.Reason == actorcall.ScriptFailed:
+		f.Next = "the call has changed nothing; fix the script, and apply the app again"
+	case f.Reason == answer.IDConflict:
+		f.Next = "use another --id, or repeat the first call unchanged"
+	}
+	return f
+}

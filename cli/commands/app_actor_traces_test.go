@@ -1,0 +1,126 @@
+package commands
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/granary-dev/granary/test/testkit"
+)
+
+const listeningApp = `app: site
+edition: 2
+events:
+  order: {fields: {id: string, user: string, basket: string, items: [{sku: string}]}, id: id}
+  line: {each: order.items}
+  unpaid: {after: order, wait: 1s, per: user}
+entities:
+  user: {key: user, features: {n: {count: order}}}
+  basket: {key: basket, features: {n: {count: order}}}
+actors:
+  clerk: {file: site.star}
+  cart: {file: site.star, events: {order: basket}}
+  stock: {file: site.star, events: {line: sku}}
+  dunning: {file: site.star, events: {unpaid: user}}
+`
+
+const listeningScript = `
+def place(ctx, order):
+    ctx.send("order", order)
+def on_order(ctx, event, decision):
+    ctx.state["seen"] = True
+def on_line(ctx, event, decision):
+    reject("its history has the event anyway")
+def on_unpaid(ctx, event, decision):
+    ctx.state["seen"] = True
+`
+
+type listeningSite struct {
+	*testing.T
+	run func(line, stdin, want string) string
+}
+
+func startListeningSite(t *testing.T) listeningSite {
+	s := listeningSite{t, startLimitApp(t)}
+	s.apply(listeningApp)
+	return s
+}
+
+func (s listeningSite) apply(source string) {
+	dir := s.TempDir()
+	for name, text := range map[string]string{"site.yaml": source, "site.star": listeningScript} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			s.Fatal(err)
+		}
+	}
+	s.run("app apply --wait "+filepath.Join(dir, "site.yaml"), "", "applied version")
+}
+
+// placeOrder has a clerk send an order of ada's, and waits until its timer has reached an actor.
+func (s listeningSite) placeOrder() {
+	s.run("app call site clerk/eve place -",
+		`{"order": {"id":"o1","user":"ada","basket":"-$(my) cart","items":[{"sku":"tea"}]}}`, "exit 0")
+	s.run("app send site order -", `{"id":"o2","user":"bob","basket":"other","items":[{"sku":"jam"}]}`, "exit 0")
+	testkit.Eventually(s, "the timer's event", func() bool {
+		return strings.Contains(s.run("app actor site dunning/ada", "", ""), "seen")
+	})
+}
+
+func TestRetractionNamesActors(t *testing.T) {
+	s := startListeningSite(t)
+	s.placeOrder()
+	s.run("app retract site order o1 --yes", "", "does not change the state of an actor; correct those that have had the "+
+		"events with granary app call: 'cart/-$(my) cart', clerk/eve, dunning/ada, stock/tea warning: the events")
+	s.run("app retract site order o1 --yes -o json", "", `"clerk/eve"`)
+	s.run("app actor site dunning/ada", "", "seen")
+
+	rows := "id,user,basket\n"
+	for i := range 101 {
+		rows += fmt.Sprintf("i%d,cy,b%03d\n", i, i)
+	}
+	const load = "import app site order -"
+	loaded := s.run(load+" --history", rows, "history calls no actor (cart, stock)")
+	if undone := s.run("import undo --yes "+importID.FindString(loaded), "", "exit 0"); strings.Contains(undone, "actor") {
+		t.Errorf("history has called no actor, but got %s", undone)
+	}
+	s.run("import undo --yes "+importID.FindString(s.run(load, rows, "exit 0")), "", "cart/b098, cart/b099, and more")
+}
+
+func TestDeletionNamesActors(t *testing.T) {
+	s := startListeningSite(t)
+	s.placeOrder()
+	s.apply(strings.Replace(listeningApp, "{order: basket}", "{order: user}", 1))
+	s.run("storage compact --wait", "", "exit 0")
+	const erase = "app delete site user ada"
+	s.run(erase+" --dry-run", "", "would keep the actor cart/-$(my) cart, which has had its events; to delete it with "+
+		"all its state, run: granary app delete --yes -- site cart '-$(my) cart'")
+	s.run("app delete site basket other --dry-run", "", "would keep the actor stock/jam") // its event stays with bob
+	s.run(erase+" --yes", "", "kept the actor stock/tea")
+	s.run("app delete --yes site clerk eve", "", "deleted clerk eve")
+	var report struct{ Actors []struct{ Actor, Key string } }
+	if err := json.NewDecoder(strings.NewReader(s.run(erase+" --yes -o json", "", "exit 0"))).Decode(&report); err != nil {
+		t.Fatal(err)
+	}
+	if got := fmt.Sprint(report.Actors); got != "[{cart -$(my) cart} {dunning ada} {stock tea}]" {
+		t.Errorf("a repeated deletion names %s", got)
+	}
+}
+
+func TestDeletionNamesTheActorsThatDidNotFit(t *testing.T) {
+	s := startListeningSite(t)
+	s.apply(strings.Replace(listeningApp, "wait: 1s", "wait: 1d", 1))
+	var orders strings.Builder
+	for i := range 1001 {
+		fmt.Fprintf(&orders, `{"id":"o%d","user":"ada","basket":"b%04d"}`+"\n", i, i)
+	}
+	s.run("app send site order -", orders.String(), "exit 0")
+	const erase, cut = "app delete site user ada --yes", "more actors have had its events than are shown"
+	printedCommands(t, s.run(erase, "", cut), "app delete --yes site cart", 1000)
+	s.run("app delete --yes site cart b0000", "", "deleted cart b0000")
+	if report := s.run(erase, "", "site cart b1000"); strings.Contains(report, cut) {
+		t.Error("the list is complete, but the report says:", cut)
+	}
+}

@@ -1,0 +1,151 @@
+package grain
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/granary-dev/granary/cli"
+	appcli "github.com/granary-dev/granary/cli/app"
+	"github.com/granary-dev/granary/dataset"
+	"github.com/granary-dev/granary/dataset/importer"
+	"github.com/granary-dev/granary/grains/app/spec"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+)
+
+func (r *appImport) warnBefore(f *appFile, all []importer.File) {
+	timeOf := func(e dataset.AppEvent) time.Time { return e.Time }
+	if f.decided() {
+		suggestHistory(&r.importRun, f.set, timeOf, "decisions", "import them without publishing")
+	}
+	f.WarnOfPositivesOnly(f.labels.PositivesOnly)
+	f.warnOfDelays()
+	if labels := f.Schema.Labels; len(labels) > 0 && !f.set.Has(labels[0]) && !f.set.Table.Given(labels[0]) &&
+		!slices.ContainsFunc(r.files, func(other *appFile) bool { return other.gives(labels[0]) }) {
+		f.Schema.Warn("no column for the label " + labels[0] + "; pass --label COLUMN, or --label '' if the file has none")
+	}
+	lacking := f.events.Lacking(all)
+	if lacking == nil || f.set.First.IsZero() || !r.options.History && !mostlyOld(f.set, timeOf) {
+		return
+	}
+	var pairs []string
+	for _, event := range lacking {
+		pairs = append(pairs, event, "FILE")
+	}
+	f.Schema.Warn(fmt.Sprintf("the decisions on %s can use %s events, which this import lacks, so their windows "+
+		"miss those that are imported before or after it; import all files together: %s",
+		f.event, strings.Join(lacking, " and "), r.mergedCommand(pairs...)))
+}
+
+// warnOfTimers says what the import means for the timers that the file's type of event starts.
+func (r *appImport) warnOfTimers(f *appFile, s *appv1.Spec) {
+	r.hasTimers = len(spec.Timers(s)) > 0
+	timers := appcli.TimersAfter(s, f.event)
+	switch names := strings.Join(timers, ", "); {
+	case names == "":
+	case r.options.History:
+		f.Schema.Warn("history starts no timers (" + names + "), even if their deadlines are still to come; " +
+			"import the rows that need them without --history")
+		return
+	case !f.set.Last.IsZero() && mostlyOld(f.set, func(e dataset.AppEvent) time.Time { return e.Time }):
+		f.Schema.Warn("most rows are more than a day old, and their overdue timers (" + names + ") will fire a minute " +
+			"after the import; pass --history to start none")
+	}
+	for _, name := range timers {
+		r.warnOfCancellations(f, s, spec.Find(s.Events, name))
+	}
+}
+
+// warnOfCancellations names the events that could cancel the file's overdue timers, and that the import lacks.
+func (r *appImport) warnOfCancellations(f *appFile, s *appv1.Spec, timer *appv1.EventSpec) {
+	var lacking []string
+	for _, unless := range timer.Timer.Unless {
+		event := spec.Root(s, unless.Event).Name
+		isImported := slices.ContainsFunc(r.files, func(other *appFile) bool { return other.event == event })
+		if !isImported && !slices.Contains(lacking, event) {
+			lacking = append(lacking, event)
+		}
+	}
+	if lacking != nil && !f.set.First.IsZero() && time.Since(f.set.First).Microseconds() > timer.Timer.WaitMicros {
+		f.Schema.Warn(fmt.Sprintf("this import lacks the %s events that cancel its overdue %s timers; unless those are "+
+			"stored, import them in the same command, or within a minute after it", strings.Join(lacking, " and "), timer.Name))
+	}
+}
+
+// warnOfActors says once what the import means for the actors that list its events or their lines.
+func (r *appImport) warnOfActors(s *appv1.Spec) {
+	var names []string
+	var last *appFile
+	for _, f := range r.files {
+		isListed := func(listed *appv1.ActorEvent) bool {
+			event := spec.Find(s.Events, listed.Name)
+			return listed.Name == f.event || event.GetEach() != "" && event.Parent == f.event
+		}
+		for _, a := range s.Actors {
+			if slices.ContainsFunc(a.Events, isListed) && !slices.Contains(names, a.Name) {
+				names, last = append(names, a.Name), f
+			}
+		}
+	}
+	switch list := strings.Join(names, ", "); {
+	case last == nil:
+	case r.options.History:
+		last.Schema.Warn("history calls no actor (" + list + "); import the rows that they need without --history, " +
+			"after granary import undo if they are stored already")
+	case !last.set.Last.IsZero() && mostlyOld(last.set, func(e dataset.AppEvent) time.Time { return e.Time }):
+		last.Schema.Warn("most rows are more than a day old, and they will call actors (" + list + "); " +
+			"pass --history to call none")
+	}
+}
+
+// gives reports whether the file's events give a label to others.
+func (f *appFile) gives(label string) bool {
+	for _, source := range f.Schema.Event().Gives {
+		if source.Name == label {
+			return true
+		}
+	}
+	return false
+}
+
+func (r *appImport) warnAfter(f *appFile) {
+	if f.report == nil {
+		return
+	}
+	remedy := "exports, backtests and models compute these features again; to correct the stored decisions too, " +
+		"undo this import and every import of later events (see granary import ls), then import all those files " +
+		"together, each with its options: " + r.mergedCommand("EVENT", "FILE")
+	if late := f.report.LateFor; f.report.Late > 0 {
+		f.Schema.Warn(fmt.Sprintf("the decisions on %s from earlier imports, up to %s, lack %s of this one; %s",
+			late.Event, cli.ShellQuote(late.File), cli.Plural(f.report.Late, "older event"), remedy))
+	}
+	if f.report.Incomplete > 0 {
+		f.Schema.Warn(fmt.Sprintf("%s had incomplete values, usually because much later events were stored first; %s",
+			cli.Plural(f.report.Incomplete, "decision"), remedy))
+	}
+}
+
+// mergedCommand returns this import with more pairs of an event and a file.
+func (r *appImport) mergedCommand(pairs ...string) string {
+	for _, f := range r.files {
+		pairs = append(slices.Clip(pairs), f.event, f.path)
+	}
+	command := "granary import app " + r.name
+	for _, word := range pairs {
+		command += " " + cli.ShellQuote(word)
+	}
+	for _, o := range r.fileOptions {
+		if len(r.files) == 1 { // it must not apply to the added files
+			o.value = r.files[0].path + ":" + o.value
+		}
+		command += " --" + o.flag + "=" + cli.ShellQuote(o.value)
+	}
+	if r.options.Source != "" {
+		command += " --source=" + cli.ShellQuote(r.options.Source)
+	}
+	if r.hasTimers && !r.options.History { // history would start none
+		return command
+	}
+	return command + " --history"
+}

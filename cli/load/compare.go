@@ -1,0 +1,102 @@
+package load
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/text/encoding"
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
+
+	"github.com/granary-dev/granary/cli"
+	"github.com/granary-dev/granary/cli/loadreport"
+)
+
+// maxResultBytes holds the timeline of about a week at the default interval.
+const maxResultBytes = 512 << 20
+
+func loadCompareCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use:   "compare A B",
+		Short: "Compare the results of two load tests",
+		Long: `Shows how throughput, latency and errors changed from A to B, two files written by "granary load run
+-o json" for the transactions, ratings, measurements or template workload. It warns if their settings differ, or
+if a run failed, was interrupted or saw nodes change. It needs no node.
+
+JSON output: metrics (metric, unit, a, b, change_percent, direction) and warnings.`,
+		Example: `  granary load run measurements -o json > before.json
+  granary load run measurements -o json > after.json
+  granary load compare before.json after.json`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) != 2 {
+				return cli.Usage(cmd, "%s requires two result files", cmd.CommandPath())
+			}
+			return nil
+		},
+		RunE: func(_ *cobra.Command, args []string) error {
+			const next = "save a result with: granary load run WORKLOAD -o json > FILE"
+			var results [2]*loadreport.Result
+			for i, file := range args {
+				text, err := readText(a, file, maxResultBytes)
+				if err != nil {
+					return cli.Fail(next, "load compare: %w", err)
+				}
+				if results[i], err = loadreport.Parse(text); err != nil {
+					return cli.Fail(next, "load compare: %s: %w", file, err)
+				}
+			}
+			return showComparison(a, loadreport.Compare(results[0], results[1]))
+		},
+	}
+}
+
+func showComparison(a *cli.App, c loadreport.Comparison) error {
+	if a.JSON() {
+		return a.PrintJSON(c)
+	}
+	t := a.NewTable("METRIC", ">A", ">B", ">CHANGE", "")
+	for _, m := range c.Metrics {
+		cells := []string{m.Metric, "-", "-", "-", m.Direction}
+		for i, v := range []*float64{m.A, m.B} {
+			if v != nil {
+				cells[1+i] = m.Unit.Format(*v)
+			}
+		}
+		if m.Percent != nil && *m.Percent != 0 {
+			cells[3] = fmt.Sprintf("%+.1f%%", *m.Percent)
+		}
+		if err := t.Row(cells...); err != nil {
+			return err
+		}
+	}
+	err := t.Flush()
+	for _, warning := range c.Warnings {
+		fmt.Fprintln(a.Err, "warning:", cli.Plain(warning))
+	}
+	return err
+}
+
+// readText reads a file, or standard input for "-". It decodes UTF-16 with a byte order mark, which is what a
+// redirection in Windows PowerShell writes.
+func readText(a *cli.App, file string, limit int64) ([]byte, error) {
+	in, err := a.Open(file)
+	if err != nil {
+		return nil, err
+	}
+	defer in.Close()
+	decoded := transform.NewReader(in, unicode.BOMOverride(encoding.Nop.NewDecoder()))
+	text, err := io.ReadAll(io.LimitReader(decoded, limit+1))
+	switch {
+	case err != nil:
+		return nil, err
+	case int64(len(text)) > limit:
+		return nil, fmt.Errorf("%s is larger than %d MiB", file, limit>>20)
+	case len(bytes.TrimSpace(text)) == 0:
+		return nil, fmt.Errorf("%s is empty", file)
+	case bytes.IndexByte(text, 0) >= 0:
+		return nil, fmt.Errorf("%s is not UTF-8 text", file)
+	}
+	return text, nil
+}

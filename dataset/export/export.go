@@ -1,0 +1,195 @@
+// Package export writes SQL results as Parquet.
+//
+// A SQLite column may hold a different type in every row, and a Parquet column has one type. Rows are therefore spooled
+// to disk, and each column gets a type that holds all of its values exactly, except that timestamps are
+// microseconds by default, and that integers are rounded in a column that also has reals.
+package export
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/klauspost/compress/s2"
+	"github.com/parquet-go/parquet-go"
+	"google.golang.org/protobuf/encoding/protodelim"
+
+	"github.com/granary-dev/granary/internal/extsort"
+	"github.com/granary-dev/granary/internal/sqlvalue"
+	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
+)
+
+// The writer holds one row group in memory. A group ends at the first of these limits.
+const (
+	groupRows  = 128 << 10
+	groupBytes = 32 << 20
+)
+
+const progressRows = 16 << 10
+
+// Spool collects the rows of one result.
+type Spool struct {
+	columns []*column
+	file    *os.File
+	buffer  *s2.Writer
+	rows    int64
+}
+
+// NewSpool returns an empty spool. The columns named in types must have that type. Timestamps are truncated to
+// microseconds, the finest unit that Spark reads, unless nanoseconds is set.
+func NewSpool(columns []*sqlv1.Column, types map[string]sqlv1.ColumnType, nanoseconds bool) (*Spool, error) {
+	names := sqlvalue.UniqueNames(columns)
+	for name := range types {
+		if !slices.Contains(names, name) {
+			return nil, fmt.Errorf("the result has no column %q; it has %s", name, strings.Join(names, ", "))
+		}
+	}
+	var typed []*column
+	for i, name := range names {
+		typed = append(typed, newColumn(name, columns[i].GetType(), types[name], nanoseconds))
+	}
+	return newSpool(typed)
+}
+
+func newSpool(columns []*column) (*Spool, error) {
+	file, err := extsort.TempFile()
+	if err != nil {
+		return nil, err
+	}
+	return &Spool{columns: columns, file: file, buffer: s2.NewWriter(file, s2.WriterConcurrency(1))}, nil
+}
+
+// Add appends a row with one value per column. It fails as soon as no type holds all values of a column.
+func (s *Spool) Add(row *sqlv1.Row) error {
+	s.rows++
+	for i, c := range s.columns {
+		if err := c.observe(row.Values[i]); err != nil {
+			return fmt.Errorf("column %q, row %d: %w", c.name, s.rows, err)
+		}
+	}
+	_, err := protodelim.MarshalTo(s.buffer, row)
+	return err
+}
+
+// Rows returns the number of rows added.
+func (s *Spool) Rows() int64 { return s.rows }
+
+// Columns returns the names and types that the file will have.
+func (s *Spool) Columns() (all []*sqlv1.Column) {
+	for _, c := range s.columns {
+		all = append(all, &sqlv1.Column{Name: c.name, Type: c.encoding().logical})
+	}
+	return all
+}
+
+// Truncated returns how many timestamps lose digits, by column name.
+func (s *Spool) Truncated() map[string]int64 {
+	counts := map[string]int64{}
+	for _, c := range s.columns {
+		if c.truncated > 0 {
+			counts[c.name] = c.truncated
+		}
+	}
+	return counts
+}
+
+// Rounded returns how many integers lose digits, by column name.
+func (s *Spool) Rounded() map[string]int64 {
+	counts := map[string]int64{}
+	for _, c := range s.columns {
+		if c.encoding() == rounded {
+			counts[c.name] = c.inexact
+		}
+	}
+	return counts
+}
+
+// WriteParquet writes all rows, and reports how many are done from time to time.
+func (s *Spool) WriteParquet(ctx context.Context, out io.Writer, progress func(rows int64)) error {
+	w := newWriter(out, s.columns)
+	err := s.each(ctx, progress, w.add)
+	if err != nil {
+		return err
+	}
+	return w.Close()
+}
+
+// each visits the rows in order.
+func (s *Spool) each(ctx context.Context, progress func(rows int64), visit func(*sqlv1.Row) error) error {
+	if err := s.buffer.Flush(); err != nil {
+		return err
+	}
+	if _, err := s.file.Seek(0, io.SeekStart); err != nil {
+		return err
+	}
+	in := s2.NewReader(s.file)
+	for n := range s.rows {
+		if n%progressRows == 0 {
+			progress(n)
+		}
+		var row sqlv1.Row
+		err := cmp.Or(ctx.Err(), protodelim.UnmarshalOptions{MaxSize: -1}.UnmarshalFrom(in, &row))
+		if err == nil {
+			err = visit(&row)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// writer writes one Parquet file.
+type writer struct {
+	*parquet.Writer
+	columns  []*column
+	values   parquet.Row
+	buffered int
+}
+
+func newWriter(out io.Writer, columns []*column) *writer {
+	// More readers support version 1 pages and plain strings than the library's defaults.
+	w := parquet.NewWriter(out, schemaOf(columns), parquet.Compression(&parquet.Zstd), parquet.DataPageVersion(1),
+		parquet.MaxRowsPerRowGroup(groupRows), parquet.DefaultEncodingFor(parquet.ByteArray, &parquet.Plain))
+	return &writer{Writer: w, columns: columns, values: make(parquet.Row, len(columns))}
+}
+
+func (w *writer) add(row *sqlv1.Row) error {
+	for i, c := range w.columns {
+		w.values[i] = c.encode(row.Values[i], i)
+	}
+	_, err := w.WriteRows([]parquet.Row{w.values})
+	w.buffered += row.SizeVT()
+	if err != nil || w.buffered < groupBytes {
+		return err
+	}
+	w.buffered = 0
+	return w.Flush()
+}
+
+// Close discards the rows.
+func (s *Spool) Close() error { return s.file.Close() }
+
+const schemaName = "granary"
+
+func schemaOf(columns []*column) *parquet.Schema {
+	root := orderedGroup{Group: parquet.Group{}}
+	for _, c := range columns {
+		node := parquet.Optional(c.encoding().node)
+		root.Group[c.name] = node
+		root.fields = append(root.fields, parquet.Group{c.name: node}.Fields()...)
+	}
+	return parquet.NewSchema(schemaName, root)
+}
+
+// orderedGroup keeps the order of its fields, which [parquet.Group] sorts by name.
+type orderedGroup struct {
+	parquet.Group
+	fields []parquet.Field
+}
+
+func (g orderedGroup) Fields() []parquet.Field { return g.fields }

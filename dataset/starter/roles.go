@@ -1,0 +1,379 @@
+package starter
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/granary-dev/granary/dataset/tabular"
+	"github.com/granary-dev/granary/grains/app/spec"
+	"github.com/granary-dev/granary/internal/excerpt"
+)
+
+const (
+	// maxDetected limits the detected entities, because each adds a read to a decision.
+	maxDetected = 4
+	// maxFields leaves room for the features among a model's inputs.
+	maxFields = 128
+	// minKeys tells a key with an unknown name from a category, and maxKeyBytes from free text.
+	minKeys     = 50
+	maxKeyBytes = 80
+)
+
+// entity is a column whose values have features.
+type entity struct {
+	*column
+	name string
+	// category marks a column with few values, whose entity only tells how they differ in risk.
+	category bool
+}
+
+// busy reports whether one key has so many of the events that it could become a bottleneck.
+func (e *entity) busy() bool { return e.category || e.mostFrequent() >= max(1000, e.present.rows/10) }
+
+// listColumns finds the columns, and those that the user has named.
+func (d *Draft) listColumns(t *tabular.Table) (err error) {
+	for _, c := range t.Spare() {
+		d.columns = append(d.columns, newColumn(c))
+		if found := t.Named(c.Name); found == nil || !found.Is(c) {
+			d.columns[len(d.columns)-1].omitted = "another column has the same name"
+		} else if t.IsBinary(c) {
+			d.columns[len(d.columns)-1].unwanted = "binary data"
+		}
+	}
+	d.describeNested(t)
+	choose := func(flag string, name *string, typ string) *column {
+		if name == nil || *name == "" {
+			return nil
+		}
+		found := t.Named(*name)
+		if found == nil {
+			err = cmp.Or(err, fmt.Errorf("%s %q matches no column, or several; found: %s", flag, excerpt.Of(*name),
+				tabular.List(t.Header)))
+			return nil
+		}
+		c := d.columnOf(t, found)
+		if c.chosen {
+			err = cmp.Or(err, fmt.Errorf("%s %q names a column that another flag names too", flag, excerpt.Of(*name)))
+		}
+		c.chosen, c.typ = true, typ
+		return c
+	}
+	o := d.choices
+	d.label, d.id = choose("--label", &o.Label, typeBool), choose("--id", o.ID, typeString)
+	d.time, d.amount = choose("--time", o.Time, typeTime), choose("--amount", o.Amount, typeDouble)
+	chooseKeys := func(flag string, names []string) {
+		for _, name := range names {
+			c := choose(flag, &name, typeString)
+			if c != nil {
+				d.entities = append(d.entities, &entity{column: c})
+			}
+		}
+	}
+	chooseKeys("--roles", o.Roles)
+	if len(d.entities) == 2 {
+		d.sides = &sides{first: d.entities[0], second: d.entities[1]}
+	}
+	chooseKeys("--entity", o.Entities)
+	for _, name := range slices.Sorted(maps.Keys(o.Types)) {
+		choose("--type", &name, o.Types[name])
+	}
+	if joined := t.Find(tabular.Field{Time: true}); o.Time == nil && joined != nil && len(t.Parts(joined)) > 1 {
+		d.time = d.columnOf(t, joined)
+		d.time.typ = typeTime
+	}
+	return err
+}
+
+// columnOf returns a listed column. One that joins others replaces them.
+func (d *Draft) columnOf(t *tabular.Table, c *tabular.Column) *column {
+	if i := slices.IndexFunc(d.columns, func(listed *column) bool { return listed.Is(c) }); i >= 0 {
+		return d.columns[i]
+	}
+	isPart := func(listed *column) bool { return slices.ContainsFunc(t.Parts(c), listed.Is) }
+	d.columns = append([]*column{newColumn(c)}, slices.DeleteFunc(d.columns, isPart)...)
+	return d.columns[0]
+}
+
+// assignRoles completes the user's choices from the profile.
+func (d *Draft) assignRoles(t *tabular.Table) error {
+	d.omitSecrets()
+	for _, c := range d.columns {
+		c.typ = cmp.Or(c.typ, c.inferType())
+		if !c.chosen && c != d.time {
+			c.omitted = cmp.Or(c.omitted, c.unwanted, d.unusable(c))
+		}
+		switch {
+		case c.chosen:
+		case c.isNumericKey():
+			c.typ, c.numericKey = typeString, true
+		case c.isNumericCode():
+			c.typ, c.numericCode = typeString, true
+		}
+	}
+	if d.choices.ID == nil {
+		d.id = d.best(idRank)
+	}
+	if d.choices.Time == nil && d.time == nil {
+		d.time = d.best(timeRank)
+	}
+	if d.choices.Amount == nil {
+		d.amount = d.best(amountRank)
+	}
+	if len(d.entities) == 0 {
+		d.detectEntities()
+		d.detectSides()
+	}
+	if err := d.checkCardKey(); err != nil {
+		return err
+	}
+	if len(d.entities) == 0 {
+		return errors.New("no column looks like the key of an entity, such as a user or a card; pass --entity COLUMN")
+	}
+	if d.id != nil {
+		d.id.typ = typeString
+	}
+	if d.amount != nil {
+		d.amount.typ = typeDouble // later events may have fractions
+	}
+	if err := d.detectCurrency(t); err != nil {
+		return err
+	}
+	d.omitRest()
+	if !d.entities[0].chosen {
+		d.detectGroups()
+	}
+	d.detectPlaceholders()
+	return nil
+}
+
+// unusable returns the reason why a column can have no role, or "".
+func (d *Draft) unusable(c *column) string {
+	switch {
+	case c.present.rows == 0:
+		return "empty"
+	case c.composite:
+		return "not a single value"
+	case c.namesOutcome() && d.label == nil:
+		return "named like an outcome; --label learns one"
+	case c.namesOutcome():
+		return "may leak the label, judging by its name"
+	// A currency, a few accounts or the largest amounts may well have all the positives.
+	case c.complete() && c.holdsCurrencies():
+	case d.label != nil && c.kind() == unknown && !c.isUsual("amount") && !c.isUsual("id") && c.revealsLabel():
+		return "leaks the label, judging by its values"
+	}
+	return ""
+}
+
+// free returns the columns that are usable and have no role.
+func (d *Draft) free() []*column {
+	return slices.DeleteFunc(d.declared(), func(c *column) bool {
+		return c.chosen || c == d.id || c == d.time || c == d.amount || c == d.currency ||
+			slices.ContainsFunc(d.entities, func(e *entity) bool { return e.column == c })
+	})
+}
+
+// best returns the first free column with the highest rank, or nil if none has a positive one.
+func (d *Draft) best(rank func(*column) float64) (best *column) {
+	highest := 0.0
+	for _, c := range d.free() {
+		if r := rank(c); r > highest {
+			best, highest = c, r
+		}
+	}
+	return best
+}
+
+func idRank(c *column) float64 {
+	switch {
+	case c.isProse(), c.format() != nil && !c.endsWith(idWords):
+	case !c.complete() || !c.unique() || c.kind() != unknown || c.typ != typeString && c.typ != typeInt:
+	case c.isUsual("id"):
+		return 3
+	case c.endsWith(codeWords):
+		return 2
+	case c.numbersRows(), c.typ == typeString && c.present.rows >= minKeys && c.isShort():
+		return 1
+	}
+	return 0
+}
+
+// timeRank prefers the latest times, because earlier ones are those of a birth or a sign-up.
+func timeRank(c *column) float64 {
+	switch {
+	case c.typ != typeTime || !c.complete():
+		return 0
+	case c.isUsual("time"):
+		return 1e12 + float64(c.distinct())
+	case c.hasWord(plannedWords):
+		return 0.5
+	case c.hasWord([]string{"timestamp"}):
+		return 1e11
+	}
+	return max(1, c.timeSum/float64(c.present.rows))
+}
+
+func amountRank(c *column) float64 {
+	switch {
+	case !c.isNumber():
+	case c.isUsual("amount"):
+		return 3
+	case c.namesAmount():
+		return 2
+	case c.typ == typeDouble && c.span().low >= 0 && !c.namesTime():
+		return 1
+	}
+	return 0
+}
+
+func (c *column) isShort() bool { return c.bytes <= maxKeyBytes*c.present.rows }
+
+// isProse reports whether a column has texts that cannot be keys. In one that is named like a key, a few are bad rows.
+func (c *column) isProse() bool {
+	return c.prose > 0 && !(c.fits(c.prose) && (c.kind() != unknown || c.endsWith(idWords)))
+}
+
+// keyRank orders the candidates for entities. It is 0 for a column that is none.
+func keyRank(c *column) float64 {
+	switch k := c.kind(); {
+	case c.typ != typeString || !c.isShort() || c.isProse():
+	case k == counterpart && c.unique() && c.endsWith(idWords): // the merchant's reference for the payment
+	case k != unknown:
+		return float64(2 + unknown - k)
+	case c.format() != nil:
+		return 2
+	case c.unique():
+	case c.endsWith(idWords):
+		return 2
+	case c.distinct() >= minKeys && (!c.endsWith(codeWords) || c.endsWith(numberWords)):
+		return 1
+	}
+	return 0
+}
+
+func categoryRank(c *column) float64 {
+	n := c.distinct()
+	if c.typ == typeString && c.isShort() && c.notKey == 0 && n > 1 && n < maxCounted && n*minEvidence <= c.present.rows {
+		return float64(n)
+	}
+	return 0
+}
+
+func codeRank(c *column) float64 {
+	if !c.numericCode {
+		return 0
+	}
+	return categoryRank(c)
+}
+
+// detectEntities puts the entity that decides first, and then the one that most likely is shared.
+func (d *Draft) detectEntities() {
+	add := func(ranks ...func(*column) float64) {
+		for _, rank := range ranks {
+			if c := d.best(rank); c != nil {
+				c.typ, d.entities = typeString, append(d.entities, &entity{column: c})
+				return
+			}
+		}
+	}
+	only := func(wanted func(*column) bool) func(*column) float64 {
+		return func(c *column) float64 {
+			if !wanted(c) {
+				return 0
+			}
+			return keyRank(c)
+		}
+	}
+	anyRepeated := func(c *column) float64 {
+		if c.unique() || c.typ != typeString && c.typ != typeInt || !c.isShort() || c.isProse() {
+			return 0
+		}
+		return float64(c.distinct())
+	}
+	mostKeys := func(c *column) float64 { return min(1, keyRank(c)) * float64(c.distinct()) }
+	isNamed := func(c *column) bool { return c.kind() != unknown }
+	add(only(func(c *column) bool { return isNamed(c) && c.complete() }), only(isNamed), mostKeys, anyRepeated)
+	add(only(func(c *column) bool { return c.kind() == counterpart && c.distinct() > 1 }))
+	for range maxDetected - len(d.entities) {
+		add(only(func(c *column) bool { return c.distinct() > 1 }))
+	}
+	// A model takes no text, so it learns from a code only through an entity.
+	for _, rank := range []func(*column) float64{categoryRank, codeRank, codeRank} {
+		if c := d.best(rank); c != nil && d.label != nil {
+			d.entities = append(d.entities, &entity{column: c, category: true})
+		}
+	}
+}
+
+// maxFeatures bounds the inputs that the template adds to the fields. Each role has the features of both.
+func (d *Draft) maxFeatures() int {
+	n := 52 + 8*len(d.entities)
+	if d.sides != nil {
+		n += 50 + len(d.entities)
+	}
+	return n
+}
+
+// omitRest leaves out what would mislead a model, and lists all omissions.
+func (d *Draft) omitRest() {
+	room, otherTimes := min(maxFields, spec.MaxLearntInputs-d.maxFeatures()), false
+	for _, c := range d.free() {
+		switch {
+		case c.numbersRows():
+			c.omitted = "a row number"
+		case c.typ == typeTime, c.isNumber() && c.isUsual("time"):
+			c.omitted, otherTimes = "not the event time", true
+		case room <= 0:
+			c.omitted = "too many columns"
+		default:
+			room--
+		}
+	}
+	for _, c := range d.columns {
+		if c.omitted != "" && c.omitted != hasMembers {
+			d.Omitted = append(d.Omitted, Omission{c.Name, c.omitted})
+		}
+	}
+	if d.id == nil {
+		d.warn("no column is a unique id, so a repeated event counts twice; --id names one")
+	}
+	if d.time == nil {
+		d.warn("no column is the event time, so all rows get the time of the import; --time " +
+			"names one")
+	} else if otherTimes && !d.time.chosen && !d.time.isUsual("time") {
+		d.warn("of several times, %q is taken as the event time; --time names another",
+			excerpt.Of(d.time.Name))
+	}
+	d.explainUnreadTime()
+	if d.id == nil && d.amount != nil && !d.amount.complete() {
+		d.warn("%q is missing in %d of the rows; if those are further lines of an order, pass --where %s",
+			excerpt.Of(d.amount.Name), d.amount.missing.rows, tabular.Quote(d.amount.Name+"!="))
+	}
+	if key := d.entities[0]; key.missing.rows > 0 {
+		d.warn("%q decides, but is missing in %d of the rows; --entity names another",
+			excerpt.Of(key.Name), key.missing.rows)
+	}
+}
+
+// explainUnreadTime says what keeps a column that is named like the event time from being it.
+func (d *Draft) explainUnreadTime() {
+	if d.choices.Time != nil || d.time != nil && d.time.isUsual("time") {
+		return
+	}
+	for _, c := range d.columns {
+		named := c.isUsual("time") || d.time == nil && c.namesTime()
+		switch {
+		case !named || c.chosen || c.composite || c.present.rows == 0:
+			continue
+		case c.typ == typeTime && !c.complete():
+			d.warn("%q is not the event time, because it is missing in %d of the rows",
+				excerpt.Of(c.Name), c.missing.rows)
+		case c.typ != typeTime && c.timeProblem != nil:
+			d.warn("%q is not read as the event time: %v", excerpt.Of(c.Name),
+				c.timeProblem)
+		}
+	}
+}

@@ -1,0 +1,120 @@
+package starter
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/granary-dev/granary/dataset"
+	"github.com/granary-dev/granary/dataset/tabular"
+)
+
+// kind is what the values of a key stand for. Entities are listed in this order.
+type kind int
+
+const (
+	person kind = iota
+	// instrument is something that one person uses.
+	instrument
+	// counterpart is something that many people deal with.
+	counterpart
+	origin
+	unknown
+)
+
+var (
+	kindWords = map[kind][]string{
+		person: strings.Fields("user username login customer cust client account acct member player buyer payer sender " +
+			"person shopper subscriber visitor applicant employee cardholder uid"),
+		instrument:  strings.Fields("card cc pan email mail phone mobile msisdn iban wallet"),
+		counterpart: strings.Fields("merchant terminal shop store seller vendor payee recipient receiver beneficiary"),
+		origin:      strings.Fields("device fingerprint ip cookie browser host"),
+	}
+	// idWords end the name of an identifier, and keySuffixes that of a key.
+	idWords     = strings.Fields("id uuid guid key ref reference")
+	numberWords = strings.Fields("no nr num number")
+	keySuffixes = slices.Concat(strings.Fields("code hash token name address addr"), numberWords, idWords)
+	// codeWords end the name of digits that are no quantity.
+	codeWords = slices.Concat(strings.Fields("code zip zipcode postcode bin mcc asn"), numberWords, idWords)
+	timeWords = strings.Fields("time timestamp datetime date ts at created epoch")
+	// plannedWords name a time that lies after the event.
+	plannedWords = strings.Fields("estimated expected planned scheduled due deadline expiry expires expiration until")
+	amountWords  = strings.Fields("amount amt cents price total gross")
+	// quantityWords name a measurement or its unit.
+	quantityWords = strings.Fields("count qty quantity size length bytes weight distance duration age score balance " +
+		"limit fee cost value points ms seconds minute minutes hour hours day days week month year step rating stars")
+	// moneyWords end the name of an amount other than the event's.
+	moneyWords = strings.Fields("shipping freight postage tax taxes vat duty duties discount discounts tip tips fees " +
+		"subtotal net markup commission interchange surcharge refund cashback credit debit")
+	// flagPrefixes start the name of a yes or no, and flagWords end it.
+	flagPrefixes = strings.Fields("is has was had can did does should accepts requires allow allows uses")
+	flagWords    = strings.Fields("flag bool active valid present match paid success successful online international " +
+		"foreign recurring taxable livemode test new")
+	// checkWords name the result of a check, which has more letters than Y and N.
+	checkWords = strings.Fields("avs cvv cvc check 3d 3ds")
+	// countWords make a quantity of any name, as in orders_per_country.
+	countWords = strings.Fields("count n num per since avg mean sum distinct min max time days")
+	// groupingWords end the name of a category, and codeWord matches anywhere in it.
+	groupingWords = strings.Fields("type kind status state category class group segment channel method mode reason " +
+		"result response country region city branch currency ccy language brand network protocol port product item " +
+		"basket cart order invoice session")
+	codeWord  = regexp.MustCompile(`^((zip|postal|plz|mcc|sic|naics|iin|eci|sku)\d?|last4|[a-z]+(code|type))$`)
+	cardWords = strings.Fields("card cc pan cardnumber cardno ccnum creditcard")
+	// fromWords and toWords name the two sides of an event.
+	fromWords   = strings.Fields("from source src sender payer debtor orig origin originator")
+	toWords     = strings.Fields("to target dst dest destination receiver recipient payee beneficiary creditor")
+	outcomeWord = regexp.MustCompile(`^(is|has)?(fraud.*|chargebacks?|chargedback|cbk|disputed?|refunded|label(l?ed)?)$`)
+)
+
+func (c *column) isUsual(field string) bool {
+	return slices.Contains(dataset.UsualNames(field), tabular.Normalize(c.title))
+}
+
+func (c *column) hasWord(words []string) bool {
+	return slices.ContainsFunc(c.words, func(word string) bool { return slices.Contains(words, word) })
+}
+
+func (c *column) endsWith(words []string) bool {
+	return len(c.words) > 0 && slices.Contains(words, c.words[len(c.words)-1])
+}
+
+func (c *column) namesTime() bool { return c.isUsual("time") || c.hasWord(timeWords) }
+
+func (c *column) namesAmount() bool { return c.isUsual("amount") || c.hasWord(amountWords) }
+
+func (c *column) namesQuantity() bool {
+	return c.namesAmount() || c.hasWord(quantityWords) || c.endsWith(moneyWords)
+}
+
+func (c *column) namesCode() bool {
+	return c.isUsual("id") || c.endsWith(codeWords) || c.kind() != unknown && c.distinct() > 2 && !c.fractional
+}
+
+// kind takes "Card No" for a card, but not "card_type".
+func (c *column) kind() kind {
+	words := c.words
+	for len(words) > 1 && slices.Contains(keySuffixes, words[len(words)-1]) {
+		words = words[:len(words)-1]
+	}
+	if c.hasWord(cardWords) && c.endsWith([]string{"fingerprint"}) {
+		return instrument
+	}
+	if name := strings.Join(words, " "); name == "company account" || name == "merchant account" {
+		return counterpart
+	}
+	for k := range unknown {
+		isLast := func(word string) bool {
+			return len(words) > 0 && (words[len(words)-1] == word || words[len(words)-1] == word+"id")
+		}
+		if slices.ContainsFunc(kindWords[k], isLast) {
+			return k
+		}
+	}
+	switch {
+	case c.isUsual("account"):
+		return person
+	case c.isUsual("merchant"):
+		return counterpart
+	}
+	return unknown
+}

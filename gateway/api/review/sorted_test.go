@@ -1,0 +1,130 @@
+package review_test
+
+import (
+	"cmp"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/granary-dev/granary/grains/app/plan"
+	pb "github.com/granary-dev/granary/proto/granary/review/v1"
+	"github.com/granary-dev/granary/test/testkit"
+)
+
+const priced = `
+app: pay
+events:
+  payment: {fields: {id: string, at: time, card: string, sum: double, cents: int, currency: string}, id: id, time: at}
+entities:
+  card: {key: card, features: {tries: {count: payment}}}
+derive: {twice: cents * 2}
+decide:
+  payment:
+    otherwise: review
+    rules:
+      - {name: large, when: cents > 50, points: 7}
+      - {name: odd, when: cents % 2 == 1, points: -2}
+`
+
+func TestCaseWithFreeTextAsItsCurrencyHasNoAmount(t *testing.T) {
+	d := start(t)
+	d.Apply(priced)
+	d.Send("payment", fmt.Sprintf(`{"id":"a","at":1000000000,"card":"ada","cents":60,"currency":"%033d"}`, 0))
+	if c := d.await("a:open")[0]; c.Amount != nil || c.Currency != "" {
+		t.Errorf("the case is %v", c)
+	}
+}
+
+func TestColumnsFollowTheActiveVersion(t *testing.T) {
+	d := start(t)
+	d.Apply(priced)
+	d.Send("payment", `{"id":"b","at":1000000000,"card":"ada","currency":"money"}`)
+	d.Send("payment", `{"id":"a","at":1000000001,"card":"ada","sum":2.5,"cents":60,"currency":"eur"}`)
+	expect := func(want ...string) {
+		t.Helper()
+		for i, listed := range d.await("a:open b:open") {
+			for _, c := range []*pb.Case{listed, d.get(listed).Case} {
+				got := fmt.Sprintf("%s %t %v %q %d", c.AmountField, c.Amount != nil, c.GetAmount(), c.Currency, c.GetPoints())
+				for _, shown := range c.Shown {
+					got += fmt.Sprintf(" %s=%v", shown.Name, plan.FromProto(shown.Value))
+				}
+				if got != want[i] {
+					t.Errorf("got %s, want %s", got, want[i])
+				}
+			}
+		}
+	}
+	expect(`cents true 60 "EUR" 7`, `cents false 0 "MONEY" 0`)
+	d.Apply(strings.Replace(priced, "{twice:", "{later: cents + 1, twice:", 1) +
+		"    amount: sum\n    show: [card, card.tries, twice, later]")
+	expect(`sum true 2.5 "EUR" 7 card=ada card.tries=1 twice=120 later=<nil>`,
+		`sum false 0 "MONEY" 0 card=ada card.tries=0 twice=<nil> later=<nil>`)
+}
+
+func TestOrdersAndTotalsCoverTheWholeQueue(t *testing.T) {
+	d, random := start(t), rand.New(rand.NewPCG(3, 9))
+	d.Apply(priced)
+	const n = 300 // more than one batch of reads
+	var events []string
+	for i := range n {
+		cents := fmt.Sprint(random.IntN(120) - 20)
+		if i%10 == 0 {
+			cents = "null"
+		}
+		events = append(events, fmt.Sprintf(`{"id":"%d","at":%d,"card":"%d","cents":%s,"currency":%q}`, i,
+			1_000_000_000+random.IntN(100), i, cents, []string{"EUR", "USD"}[i%2]))
+	}
+	d.Send("payment", events...)
+	var all []*pb.Case
+	testkit.Eventually(t, "every case", func() bool { all = d.list(&pb.ListCasesRequest{}); return len(all) == n })
+	d.mark(all[0], genuine)
+	all = all[1:]
+
+	for order, value := range map[pb.Order]func(*pb.Case) (float64, bool){
+		pb.Order_ORDER_UNSPECIFIED: func(c *pb.Case) (float64, bool) { return float64(c.Time.Seconds), true },
+		pb.Order_ORDER_AMOUNT:      func(c *pb.Case) (float64, bool) { return c.GetAmount(), c.Amount != nil },
+		pb.Order_ORDER_POINTS:      func(c *pb.Case) (float64, bool) { return float64(c.GetPoints()), true },
+	} {
+		for _, sign := range []float64{1, -1} {
+			rank := func(c *pb.Case) float64 {
+				if v, ok := value(c); ok {
+					return sign * v
+				}
+				return 1e18
+			}
+			want := slices.SortedStableFunc(slices.Values(all), func(a, b *pb.Case) int { return cmp.Compare(rank(a), rank(b)) })
+			got := d.list(&pb.ListCasesRequest{State: open, Order: order, Ascending: sign > 0, Totals: true, PageSize: 70})
+			if !slices.EqualFunc(got, want, func(a, b *pb.Case) bool { return a.Name == b.Name }) {
+				t.Errorf("%v times %v lists %d cases, want %d, or their order differs", order, sign, len(got), len(want))
+			}
+		}
+	}
+
+	res, err := d.ListCases(t.Context(), &pb.ListCasesRequest{State: open, Totals: true, PageSize: 1})
+	d.must(res, err)
+	if len(res.Totals) != 2 {
+		t.Fatalf("the totals are %v", res.Totals)
+	}
+	for _, total := range res.Totals {
+		var cases, without uint32
+		var amount float64
+		var points int64
+		for _, c := range all {
+			if c.Currency != total.Currency {
+				continue
+			} else if c.Amount == nil {
+				without++
+			}
+			cases, amount, points = cases+1, amount+c.GetAmount(), points+int64(c.GetPoints())
+		}
+		if total.Cases != cases || total.WithoutAmount != without || *total.Amount != amount || *total.Points != points {
+			t.Errorf("got %v, want %d cases, %d without an amount, %v and %d points", total, cases, without, amount, points)
+		}
+	}
+	_, err = d.ListCases(t.Context(), &pb.ListCasesRequest{State: open, Ascending: true, PageToken: res.NextPageToken})
+	if !strings.Contains(fmt.Sprint(err), "does not match") {
+		t.Errorf("the token of another order gets %v", err)
+	}
+}

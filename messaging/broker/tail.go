@@ -1,0 +1,28 @@
+package broker
+
+import (
+	"strings"
+
+	"github.com/granary-dev/granary/cluster/routing/answer"
+	"github.com/granary-dev/granary/grains/system/queue"
+	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
+	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
+)
+
+// MessageOf converts an item of StreamService.Subscribe, in protobuf format, to the message that Pull would return.
+func MessageOf(item *granaryv1.SubscribeItem) (*pb.Message, error) {
+	in, m := item.GetMessage(), &pb.Message{}
+	kind, key, _ := strings.Cut(item.GetGrain(), "/")
+	if queue.IsKind(kind) {
+		return m, m.UnmarshalVT(in.GetPayloadProtobuf())
+	}
+	position, err := answer.ParsePosition(in.GetPosition())
+	m.Grain, m.Type, m.Data = item.GetGrain(), in.GetType(), in.GetPayloadProtobuf()
+	m.Key, m.Tombstone = streamKey(in.GetKey(), key), in.GetTombstone()
+	r := &record{items: append(make([]*pb.Message, in.GetEffect()), m), position: position}
+	r.time = in.GetTime().AsTime().UnixMicro()
+	for _, identified := range r.messages(0, len(r.items)) {
+		m = identified
+	}
+	return m, err
+}

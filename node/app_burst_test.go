@@ -1,0 +1,251 @@
+package node
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/eval"
+	"github.com/granary-dev/granary/grains/app/plan"
+	"github.com/granary-dev/granary/node/backup"
+	"github.com/granary-dev/granary/persistence/retention"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	entityv1 "github.com/granary-dev/granary/proto/granary/entity/v1"
+	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
+	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
+)
+
+func TestAppBurstCountsEachEventOnce(t *testing.T) {
+	c := newAppCluster(t, 3, func(o *ProcessOptions) { o.MinLookupTimeout = app.HoldFor })
+	c.applySource("pay", `
+app: pay
+events: {payment: {fields: {id: string, card: string, shop: string}, id: id}}
+entities:
+  card: {key: card, features: {all: {count: payment}}}
+  shop: {key: shop, features: {all: {count: payment}}}
+decide: {payment: {entity: card, rules: [{name: testing, when: shop.all >= 3, then: decline}]}}`)
+	const cards = 50
+	var payments []string
+	for card := range cards {
+		payments = append(payments, appPayment(card, fmt.Sprint(card), "s"))
+	}
+	var failed atomic.Bool
+	seen := func(card int) int64 {
+		res, err := c.api().SendEvents(t.Context(),
+			&appv1.SendEventsRequest{App: "pay", Event: "payment", Events: payments[card : card+1]})
+		if err != nil || len(res.Decisions[0].Unavailable) > 0 {
+			t.Logf("got %v, %v", res, err)
+			failed.Store(true)
+			return 0
+		}
+		return res.Decisions[0].Row.Values[1].GetIntValue()
+	}
+	var wg sync.WaitGroup
+	counts, terms, start := make([]int64, cards), c.sumOfTerms(), time.Now()
+	for card := range cards {
+		wg.Go(func() { counts[card] = seen(card) })
+		wg.Go(func() { seen(card) }) // a retry that overtakes the response
+	}
+	wg.Wait()
+	// On a slow machine, holds expire or get lost with their leader. Even then, no event counts twice.
+	exact := !failed.Load() && time.Since(start) < app.HoldFor && c.sumOfTerms() == terms
+	slices.Sort(counts)
+	for i, n := range counts {
+		if n >= cards || exact && n != int64(i) {
+			t.Fatalf("the decisions saw %v earlier payments", counts)
+		}
+	}
+	c.send("pay", payments...)
+	last := c.send("pay", appPayment("last", "last", "s")).Decisions[0]
+	if len(last.Unavailable) == 0 && last.Row.Values[1].GetIntValue() != cards {
+		t.Errorf("after %d payments, got %v", cards, last)
+	}
+}
+
+func (c appCluster) sumOfTerms() (sum uint64) {
+	for _, p := range c.procs[:3] {
+		for _, r := range p.node.engine.All() {
+			sum += r.Status().Term
+		}
+	}
+	return sum
+}
+
+// stopSampling makes the trainer want no unlabelled payments, as after much traffic. Their cases are then indexed.
+func (c appCluster) stopSampling() {
+	s := c.service()
+	a, err := s.Registry.LoadFresh(c.t.Context(), "pay")
+	c.must(err)
+	model := app.ModelGrain(plan.LabelKey("pay", a.Active.Labels[0].Id))
+	c.must(s.Grains.Ask(c.t.Context(), model, &fraudv1.Sampler{Mass: 1e30}, nil))
+	time.Sleep(app.MaxAge)
+}
+
+func (c appCluster) decisionMessages() (payloads []string) {
+	call, err := granaryv1.NewStreamServiceClient(c.conn).Subscribe(c.t.Context(), &granaryv1.SubscribeRequest{
+		Source: &granaryv1.SubscribeRequest_Stream{Stream: app.DecisionStream}, UntilLive: true,
+		From:   &granaryv1.SubscribeRequest_Start{Start: granaryv1.SubscribeStart_SUBSCRIBE_START_BEGINNING},
+		Format: granaryv1.StateFormat_STATE_FORMAT_PROTOBUF})
+	c.must(err)
+	for live := false; !live; {
+		res, err := call.Recv()
+		c.must(err)
+		for _, item := range res.Items {
+			payloads = append(payloads, string(item.GetMessage().PayloadProtobuf))
+		}
+		live = res.Live
+	}
+	slices.Sort(payloads)
+	return payloads
+}
+
+// indexedPayment is one of shop s whose case was opened without a copy of it.
+type indexedPayment struct {
+	json, card string
+	decision   *appv1.Decision
+}
+
+// sendIndexed sends further payments if one is provisional, or if the trainer has replaced its sampler.
+func (c appCluster) sendIndexed(id, card string) indexedPayment {
+	c.t.Helper()
+	for range 10 {
+		json, held := appPayment(id, card, "s"), &entityv1.Case{}
+		res := c.send("pay", json)
+		c.must(c.service().Grains.Get(c.t.Context(), app.CaseGrain("pay/payment/"+id), held))
+		if eval.Indexed(held.Opened) {
+			return indexedPayment{json, card, res.Decisions[0]}
+		}
+		id += "+"
+		c.stopSampling()
+	}
+	c.t.Fatal("every case has a copy of its event")
+	return indexedPayment{}
+}
+
+// expectIntact retries, explains and labels a payment.
+func (c appCluster) expectIntact(p indexedPayment) {
+	c.t.Helper()
+	payments, frauds := c.count("pay", "card", p.card), c.count("pay", "shop", "s")
+	if again := c.send("pay", p.json); !proto.Equal(again.Decisions[0], p.decision) {
+		c.t.Errorf("decided %v, but a retry gets %v", p.decision, again)
+	}
+	var explained *appv1.ExplainDecisionResponse
+	c.retry(codes.OK, func() (err error) {
+		explained, err = c.api().ExplainDecision(c.t.Context(), &appv1.ExplainDecisionRequest{App: "pay", Id: p.decision.Id})
+		return err
+	})
+	if !proto.Equal(explained.Decision, p.decision) || explained.Json != p.json || explained.Owner != "card/"+p.card {
+		c.t.Errorf("decided %v, but the explanation is %v", p.decision, explained)
+	}
+	c.label(p.decision.Id)
+	c.expectCounts("pay", p.card, "s", payments, frauds+1)
+}
+
+func TestAppIndexedCasesAfterSealing(t *testing.T) {
+	c := newDecidingCluster(t, nil)
+	c.stopSampling()
+	c.label("early")
+	c.send("pay", appPayment("early", "ada", "s"))
+	c.expectCounts("pay", "ada", "s", 1, 1)
+	var sent []indexedPayment
+	for i := range 11 {
+		sent = append(sent, c.sendIndexed(fmt.Sprint(i), fmt.Sprint("card", i)))
+	}
+	c.compact()
+	c.restartAfter(time.Hour)
+	c.expectIntact(sent[0])
+
+	c.split(0, 1)
+	c.split(0, 2)
+	for _, p := range sent[1:5] {
+		c.expectIntact(p)
+	}
+
+	b, r := bank{three: c.three, conn: c.conn}, newRepository(t)
+	b.backUp(r)
+	c.dirs[0] = b.restore(r, backup.RestoreOptions{})
+	c.restartAfter(0)
+	for _, p := range sent[5:9] {
+		c.expectIntact(p)
+	}
+
+	c.pass(90 * oneDay)
+	c.label(sent[9].decision.Id)
+	c.expectCounts("pay", "ada", "s", 1, 11)
+
+	// The stream outlives the records that its messages are derived from.
+	before := c.decisionMessages()
+	c.setPolicy(&retention.Policy{Kind: app.EntityKind, MaxAge: durationpb.New(oneDay)})
+	c.compact()
+	c.compact()
+	_, err := c.api().ExplainDecision(t.Context(), &appv1.ExplainDecisionRequest{App: "pay", Id: sent[10].decision.Id})
+	c.expect(status.Code(err).String(), codes.NotFound.String())
+	if after := c.decisionMessages(); len(before) <= len(sent) || !strings.Contains(before[0], "approve") ||
+		!slices.Equal(before, after) {
+		t.Errorf("the stream had %q, and has %q", before, after)
+	}
+	c.stopAndVerify()
+}
+
+func (c appCluster) cardHistory(card string) []*granaryv1.HistoryRecord {
+	c.t.Helper()
+	res, err := granaryv1.NewGrainServiceClient(c.conn).History(c.t.Context(), &granaryv1.HistoryRequest{
+		Grain: app.EntityGrain("pay/card/" + card), Format: granaryv1.StateFormat_STATE_FORMAT_PROTOBUF})
+	c.must(err)
+	return res.Records
+}
+
+func TestAppCasesOutliveSupersededRecords(t *testing.T) {
+	c := newDecidingCluster(t, nil)
+	c.stopSampling()
+	first := c.sendIndexed("1", "ada")
+	c.send("pay", appPayment(2, "ada", "s"))
+	c.setPolicy(&retention.Policy{Kind: app.EntityKind, LatestPerKey: true})
+	c.compact()
+	c.compact()
+	if records := c.cardHistory("ada"); len(records) != 1 {
+		t.Fatalf("the card has the records %v", records)
+	}
+	c.expectIntact(first)
+	c.stopAndVerify()
+}
+
+// The node has cached the record with the same seq from the card's first life.
+func TestAppLabelAfterItsOwnerWasDeleted(t *testing.T) {
+	c := newDecidingCluster(t, nil)
+	c.stopSampling()
+	c.expectIntact(c.sendIndexed("1", "ada"))
+	c.must(errorOf(c.api().DeleteEntity(t.Context(), &appv1.DeleteEntityRequest{App: "pay", Entity: "card", Key: "ada"})))
+	c.expectIntact(c.sendIndexed("2", "ada"))
+}
+
+func TestAppHistoryShowsTheReply(t *testing.T) {
+	c := newDecidingCluster(t, nil)
+	c.send("pay", appPayment(1, "ada", "s"))
+	reply, stored := c.cardHistory("ada")[0].Reply, &entityv1.Stored{}
+	c.must(stored.UnmarshalVT(reply.GetPayloadProtobuf()))
+	if reply.GetType() != "granary.entity.v1.Stored" || stored.Judgment == nil && !stored.Provisional {
+		t.Errorf("got the reply %v", reply)
+	}
+}
+
+func TestAppLabelDoesNotWaitForOtherFetches(t *testing.T) {
+	c := newDecidingCluster(t, nil)
+	c.send("pay", appPayment(1, "ada", "s"))
+	// An owner without a key can never be read, like a record in a lost segment.
+	stuck := &entityv1.Case{Opened: &entityv1.Open{Seq: 1},
+		Verdicts: []*entityv1.Verdict{{Open: true, Latest: &entityv1.Label{Value: true}}}}
+	c.must(c.service().Grains.Ask(t.Context(), app.CaseGrain("pay/payment/stuck"), stuck, nil))
+	c.label("1")
+	c.expectCounts("pay", "ada", "s", 1, 1)
+}

@@ -1,0 +1,48 @@
+package node
+
+import (
+	"slices"
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/granary-dev/granary/node/backup"
+	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
+	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
+)
+
+func TestRestoreListsAnErasedGrainThatASendRecreates(t *testing.T) {
+	t.Parallel()
+	get := func(b bank, grain string) *granaryv1.GetResponse {
+		res, err := granaryv1.NewGrainServiceClient(b.conn).Get(t.Context(),
+			&granaryv1.GetRequest{Grain: grain, Format: granaryv1.StateFormat_STATE_FORMAT_PROTOBUF})
+		b.must(err)
+		return res
+	}
+	b, r := standaloneBank(t, t.TempDir(), ArchiveOptions{}), newRepository(t)
+	b.transfer(0, bankRound)
+	b.audit(0)
+	b.backUp(r)
+	b.transfer(bankRound, 1) // erased later, so that the replay meets a hole
+	b.transfer(2*bankRound, bankRound-bankAccounts-1)
+	b.audit(0)
+	at := get(b, "probe/15").GetTime().AsTime() // it got no credit, so its last debit is in flight then
+	erased := backup.Erasure{Grain: "probe/1"}
+	_, err := granaryv1.NewRetentionServiceClient(b.conn).DeleteGrain(t.Context(),
+		&granaryv1.DeleteGrainRequest{Grain: erased.Grain})
+	b.must(err)
+	b.compact()
+	b.backUp(r)
+
+	result, err := r.Restore(t.Context(), backup.RestoreOptions{At: at, Dir: t.TempDir()})
+	b.must(err)
+	restored := standaloneBank(t, result.Dir, ArchiveOptions{})
+	restored.stillTransfers() // these arrive after the restored sends
+	var state probev1.Probe
+	b.must(proto.Unmarshal(get(restored, erased.Grain).GetState().GetValue(), &state))
+	recreated := len(state.Received) > bankAccounts
+	if slices.Contains(result.Erasures, erased) != recreated || slices.Contains(result.StillErased, erased) == recreated {
+		t.Errorf("recreated: %v, but the restore lists %v as undone and %v as still erased", recreated, result.Erasures,
+			result.StillErased)
+	}
+}

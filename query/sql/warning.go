@@ -1,0 +1,59 @@
+package sql
+
+import (
+	"regexp"
+
+	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
+	"github.com/granary-dev/granary/query/sqlcheck"
+)
+
+// Warnings describes the likely mistakes in a valid statement, such as arithmetic on a time.
+func (c *Catalog) Warnings(statement string, parameters []*sqlv1.Parameter) []string {
+	return sqlcheck.Check(plainSpaces(statement), c.schema, parameters).Warnings
+}
+
+// Warnings is [Catalog.Warnings] for this statement.
+func (s *Statement) Warnings(parameters []*sqlv1.Parameter) []string {
+	return sqlcheck.Check(s.text, s.catalog.schema, parameters).Warnings
+}
+
+func (c *Catalog) schema(table string) (columns []sqlcheck.Column) {
+	t := c.Table(table)
+	if t == nil {
+		return nil
+	}
+	for _, own := range t.columns {
+		columns = append(columns, sqlcheck.Column{Name: own.name, Type: declaredTypes[own.declared], Hidden: own.hidden,
+			Choices: own.choices})
+	}
+	return columns
+}
+
+var mayMatchColumns = regexp.MustCompile(`(?i)\b(using|natural|union|except|intersect)\b`)
+
+// mixedTimes returns [sqlcheck.Report.MixedTimes].
+func (c *Catalog) mixedTimes(statement string) []int {
+	if !mayMatchColumns.MatchString(statement) {
+		return nil
+	}
+	return sqlcheck.Check(statement, c.schema, nil).MixedTimes
+}
+
+var mayUseCalendar = regexp.MustCompile(`(?i)date_|timezone|now`)
+
+// checkCalendar refuses a bad unit or zone even if no row reaches it, and declares computed times as timestamps.
+func (s *Statement) checkCalendar() error {
+	if !mayUseCalendar.MatchString(s.text) {
+		return nil
+	}
+	report := sqlcheck.Check(s.text, s.catalog.schema, nil)
+	if report.Err != nil {
+		return invalid("%v", report.Err)
+	}
+	for _, i := range report.Timestamps {
+		if i < len(s.Columns) {
+			s.Columns[i].Type = sqlv1.ColumnType_COLUMN_TYPE_TIMESTAMP
+		}
+	}
+	return nil
+}

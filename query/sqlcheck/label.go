@@ -1,0 +1,37 @@
+package sqlcheck
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/sqlc-dev/meyer/ast"
+
+	"github.com/granary-dev/granary/grains/app/spec"
+	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
+)
+
+// matureColumn returns the column that marks the mature rows of a label, or "" for any other column.
+func matureColumn(schema []Column, label Column) string {
+	if label.Type != sqlv1.ColumnType_COLUMN_TYPE_INTEGER {
+		return ""
+	}
+	name := label.Name + spec.MatureSuffix
+	marks := func(c Column) bool { return c.Name == name && c.Type == sqlv1.ColumnType_COLUMN_TYPE_BOOLEAN }
+	if !slices.ContainsFunc(schema, marks) {
+		return ""
+	}
+	return name
+}
+
+// youngRate warns of a rate that has read a label since c.matureColumns had some length. A statement that names the
+// label's column of mature rows is taken to allow for the others.
+func (c *checker) youngRate(rate ast.Expr, since int) {
+	if len(c.matureColumns) == since || !c.spend(len(c.statement)/bytesPerWork) {
+		return
+	}
+	mature := c.matureColumns[since]
+	c.matureColumns = c.matureColumns[:since]
+	if !strings.Contains(strings.ToLower(c.statement), strings.ToLower(mature)) {
+		c.warn(rate, "young rows have only some of their labels, so their rate is wrong; add WHERE %s", mature)
+	}
+}

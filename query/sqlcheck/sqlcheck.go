@@ -1,0 +1,101 @@
+// Package sqlcheck finds expressions that SQLite accepts but evaluates differently from other databases, such as
+// current_date - 7. It infers the types of expressions, and never warns of a value whose type it does not know.
+package sqlcheck
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/sqlc-dev/meyer/ast"
+	"github.com/sqlc-dev/meyer/parser"
+
+	"github.com/granary-dev/granary/internal/excerpt"
+	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
+)
+
+const maxWarnings = 8
+
+// Column is a column of a table.
+type Column struct {
+	Name   string
+	Type   sqlv1.ColumnType
+	Hidden bool
+	// Choices has the values of an enum.
+	Choices []string
+}
+
+// Schema returns the columns of a table, or nil if it is unknown.
+type Schema func(table string) []Column
+
+// Report is the result of [Check].
+type Report struct {
+	// Warnings each quote an expression, and give the spelling that works.
+	Warnings []string
+	// Err is set if a constant unit, field or zone would fail the statement at its first row.
+	Err error
+	// Timestamps has the indexes of the result columns that come from date_trunc or now.
+	Timestamps []int
+	// MixedTimes has the offsets at which results end that USING or a compound may compare with times of another form.
+	MixedTimes []int
+}
+
+// Check takes a statement that SQLite has accepted. Parameters may be missing.
+func Check(statement string, schema Schema, parameters []*sqlv1.Parameter) Report {
+	parsed, err := parser.ParseString(statement)
+	if err != nil || len(parsed) == 0 {
+		return Report{}
+	}
+	c := &checker{statement: statement, schema: schema, parameters: parameterValues(parameters),
+		wantsFraction: map[ast.Expr]bool{}}
+	query, isQuery := parsed[0].(*ast.SelectStmt)
+	if !isQuery {
+		c.visit(&scope{}, parsed[0])
+		if explain, ok := parsed[0].(*ast.ExplainStmt); ok && !explain.QueryPlan {
+			c.warn(explain, "this lists SQLite's bytecode; for the scans and their conditions, write EXPLAIN QUERY PLAN")
+		}
+		return c.Report
+	}
+	for i, result := range c.query(&scope{}, query, nil) {
+		if result.timestamp {
+			c.Timestamps = append(c.Timestamps, i)
+		}
+	}
+	return c.Report
+}
+
+// checker visits each node of a statement once.
+type checker struct {
+	Report
+	statement  string
+	schema     Schema
+	parameters map[string]value
+	// wantsFraction has the expressions whose context shows whether a division is meant to truncate.
+	wantsFraction map[ast.Expr]bool
+	// matureColumns has a [value.mature] for each reference to a label so far.
+	matureColumns []string
+	work          int
+}
+
+// warn returns an unknown value, so that one mistake gives one warning. Nodes among the arguments become their text.
+func (c *checker) warn(about ast.Node, format string, args ...any) value {
+	if len(c.Warnings) == maxWarnings {
+		return value{}
+	}
+	for i, arg := range args {
+		if node, ok := arg.(ast.Node); ok {
+			args[i] = c.text(node)
+		}
+	}
+	warning := c.text(about) + ": " + fmt.Sprintf(format, args...)
+	if !slices.Contains(c.Warnings, warning) {
+		c.Warnings = append(c.Warnings, warning)
+	}
+	return value{}
+}
+
+// text returns the start of a node, on one line.
+func (c *checker) text(n ast.Node) string {
+	const enough = 256
+	return excerpt.Of(strings.Join(strings.Fields(c.statement[n.Pos():min(n.End(), n.Pos()+enough)]), " "))
+}
