@@ -70,8 +70,9 @@ linters:
     generated: strict
     presets: [std-error-handling]
     rules:
-      # Only the pure packages are held to it; `go` statements in them are found by architecture_test.go.
-      - path-except: ^(actors|client/session|cluster/replication/agreement|cluster/placement|cluster/replication|cluster/routing|cluster/network/transport/frame|gateway/session|messaging/subscription|grains|cluster/history/archiver|cluster/placement/directory|cluster/history/expiry|cluster/capacity/flow|cluster/placement/leadership|cluster/network/linkhealth|cluster/replication/lookup|cluster/replication/multiraft|cluster/placement/reconciler|cluster/replication/replica|cluster/replication/split|cluster/capacity/tuning|grains|persistence/retention|loadtest/judge|loadtest/workload|internal/entry)/
+      # This is the list of the pure packages: whole trees, then single directories. TestPurePackages and scripts/test.sh
+      # read it too.
+      - path-except: ^(actors|grains|messaging/subscription)/|^(client/session|gateway/session|internal/entry|loadtest/(judge|workload)|persistence/retention|cluster/(capacity/(flow|tuning)|history/(archiver|expiry)|network/(linkhealth|transport/frame)|placement(/(directory|leadership|reconciler))?|replication(/(agreement|lookup|multiraft|replica|split))?|routing(/remote)?))/[^/]*$
         linters: [forbidigo]
       - path: _test\.go$
         linters: [forbidigo]

@@ -232,7 +232,7 @@ portable-math: ## Check that the built-in kinds compute the same on every CPU
 .PHONY: tools
 tools: ## Build the pinned generators and linters in advance
 	@for tool in buf:buf lint:golangci-lint vuln:govulncheck gen:protoc-gen-go gen:protoc-gen-go-grpc \
-	  gen:protoc-gen-go-vtproto gen:protoc-gen-connect-go apidiff:apidiff nfpm:nfpm; do \
+	  gen:protoc-gen-go-vtproto apidiff:apidiff nfpm:nfpm; do \
 	  echo "$${tool#*:}"; go tool -modfile=tools/$${tool%:*}.mod -n "$${tool#*:}" >/dev/null || exit 1; done
 
 .PHONY: tidy

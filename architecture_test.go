@@ -27,6 +27,7 @@ type goPackage struct {
 	ImportPath string
 	Name       string
 	Dir        string
+	Doc        string
 	Standard   bool
 	GoFiles    []string
 	Imports    []string
@@ -50,7 +51,7 @@ func modulePath(importPath string) string {
 func listPackages(t *testing.T, args ...string) []goPackage {
 	t.Helper()
 	// -e: what does not compile yet is for the compiler to tell.
-	args = append([]string{"list", "-e", "-pgo=off", "-json=ImportPath,Name,Dir,Standard,GoFiles,Imports,Deps"},
+	args = append([]string{"list", "-e", "-pgo=off", "-json=ImportPath,Name,Dir,Doc,Standard,GoFiles,Imports,Deps"},
 		args...)
 	cmd := exec.CommandContext(t.Context(), "go", args...)
 	var stderr strings.Builder
@@ -71,75 +72,60 @@ func listPackages(t *testing.T, args ...string) []goPackage {
 	}
 }
 
-// block returns the lines of the fenced block of ARCHITECTURE.md that is marked with the word.
-func block(t *testing.T, word string) []string {
+// within reports whether a package is a directory or below it.
+func within(pkg, dir string) bool { return pkg == dir || strings.HasPrefix(pkg, dir+"/") }
+
+// layers lists the top-level directories from the top down, as the first block of ARCHITECTURE.md does.
+type layers []string
+
+func readLayers(t *testing.T) (l layers) {
 	t.Helper()
 	text, err := os.ReadFile("ARCHITECTURE.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, rest, ok := strings.Cut(string(text), "\n```"+word+"\n")
-	body, _, closed := strings.Cut(rest, "\n```")
-	if !ok || !closed {
-		t.Fatalf("ARCHITECTURE.md has no block marked %q", word)
-	}
-	return strings.Split(body, "\n")
-}
-
-// within reports whether a package is a directory or below it.
-func within(pkg, dir string) bool { return pkg == dir || strings.HasPrefix(pkg, dir+"/") }
-
-// layers maps directories to their layer in ARCHITECTURE.md.
-type layers map[string]int
-
-func readLayers(t *testing.T) layers {
-	l := layers{}
-	for _, line := range block(t, "layers") {
-		fields := strings.Fields(line) // number, name, directories
-		for _, dir := range fields[2:] {
-			l[dir] = int(fields[0][0] - '0')
-		}
+	_, rest, _ := strings.Cut(string(text), "\n```layers\n")
+	block, _, _ := strings.Cut(rest, "\n```")
+	for line := range strings.Lines(block) {
+		l = append(l, strings.Fields(line)[0])
 	}
 	return l
 }
 
-// of returns the layer of a package's longest listed directory, or 0.
-func (l layers) of(pkg string) int {
-	for l[pkg] == 0 && strings.Contains(pkg, "/") {
-		pkg = path.Dir(pkg)
-	}
-	return l[pkg]
+// depth returns the position of a package's layer, or -1.
+func (l layers) depth(pkg string) int {
+	top, _, _ := strings.Cut(pkg, "/")
+	return slices.Index(l, top)
 }
 
-// builtinKind reports whether a package holds the logic of a built-in application.
-func builtinKind(pkg string) bool {
-	if pkg == "grains/portable" { // the SDK's math library
-		return false
-	}
-	return strings.HasPrefix(pkg, "grains/") || within(pkg, "grains/account/fraud") || pkg == "grains/product/recommend"
+// isEngine reports whether a package is part of every node, whichever kinds it runs.
+func (l layers) isEngine(pkg string) bool {
+	return l.depth(pkg) >= l.depth("node") && l.depth(pkg) <= l.depth("persistence")
 }
+
+// builtinKinds are those that a binary may leave out.
+var builtinKinds = []string{"grains/user", "grains/product", "grains/account", "grains/samples", "grains/catalog"}
 
 // confined lists all that some packages may import from this module, besides themselves.
 var confined = map[string][]string{
-	// The checkers must not share the engine's mistakes.
+	// The checker must not share the engine's mistakes. TestIndependent does the same for persistence/verify.
 	"loadtest/judge": {"loadtest/workload"},
-	"persistence/verify": {"grains", "persistence/archive", "internal", "persistence/segment",
-		"persistence/datadir", "persistence/private"},
-	// Users' programs link these.
+	// Users' programs link the client.
 	"client": {"internal", "proto"},
-	"grains": {"grains/compute/affinity", "grains/account/fraud", "grains/product/recommend", "grains/system/review",
-		"grains/runtime/undo", "proto"},
-	"proto": {},
+}
+
+func withinAny(pkg string, dirs []string) bool {
+	return slices.ContainsFunc(dirs, func(dir string) bool { return within(pkg, dir) })
 }
 
 func (l layers) violations(p goPackage) (found []string) {
 	from := p.path()
-	if l.of(from) == 0 {
-		return []string{from + " is in no layer: add it to a group in ARCHITECTURE.md"}
+	if l.depth(from) < 0 {
+		return []string{from + " is in no layer: move it to a directory that ARCHITECTURE.md lists"}
 	}
-	// Layer 2 may import built-in kinds, so only this rule can be broken through another package.
+	// Packages in grains may import built-in kinds, so only this rule can be broken through another package.
 	for _, dep := range p.Deps {
-		if to := modulePath(dep); builtinKind(to) && l.of(from) >= 3 && l.of(from) <= 7 {
+		if to := modulePath(dep); withinAny(to, builtinKinds) && l.isEngine(from) {
 			found = append(found, fmt.Sprintf("%s links the built-in kind %s: take it from a grains.Catalog", from, to))
 		}
 	}
@@ -148,12 +134,11 @@ func (l layers) violations(p goPackage) (found []string) {
 		if to == "" {
 			continue
 		}
-		if l.of(to) > l.of(from) {
-			found = append(found, fmt.Sprintf("%s (layer %d) imports %s (layer %d)", from, l.of(from), to, l.of(to)))
+		if l.depth(to) < l.depth(from) {
+			found = append(found, fmt.Sprintf("%s imports %s, which is in a higher layer", from, to))
 		}
 		for dir, allowed := range confined {
-			covers := func(dir string) bool { return within(to, dir) }
-			if within(from, dir) && !covers(dir) && !slices.ContainsFunc(allowed, covers) {
+			if within(from, dir) && !within(to, dir) && !withinAny(to, allowed) {
 				found = append(found, fmt.Sprintf("%s imports %s, but may import only %v", from, to, allowed))
 			}
 		}
@@ -162,15 +147,16 @@ func (l layers) violations(p goPackage) (found []string) {
 }
 
 func TestLayers(t *testing.T) {
-	l := readLayers(t)
-	for dir := range l {
-		if _, err := os.Stat(dir); err != nil {
-			t.Errorf("ARCHITECTURE.md lists a missing directory: %v", err)
-		}
-	}
+	l, documented := readLayers(t), map[string]bool{}
 	for _, p := range listPackages(t, "./...") {
+		documented[p.path()] = p.Doc != ""
 		for _, violation := range l.violations(p) {
 			t.Error(violation)
+		}
+	}
+	for _, dir := range l {
+		if !documented[dir] {
+			t.Errorf("the layer %s has no package comment", dir)
 		}
 	}
 }
@@ -189,12 +175,13 @@ func TestLayersFindViolations(t *testing.T) {
 		{"gateway", "messaging/broker", ""},
 		{"cluster/routing", "cluster/routing/answer", ""},
 		{"cli/load", "grains/account", ""},
-		{"internal/attic", "proto", "is in no layer"},
-		{"cluster/replication/engine", "messaging/broker", "(layer 5) imports messaging/broker (layer 6)"},
-		{"cluster/routing", "node", "(layer 5) imports node (layer 7)"},
+		{"attic", "proto", "is in no layer"},
+		{"cluster/replication/engine", "messaging/broker", "in a higher layer"},
+		{"messaging/broker", "apps/registry", "in a higher layer"},
+		{"internal/auth", "grains", "in a higher layer"},
 		{"actors", "grains/account", "links the built-in kind"},
 		{"gateway/api/grain", "grains/account/fraud/feature", "links the built-in kind"},
-		{"persistence/verify", "internal/entry", "may import only"},
+		{"client", "grains", "may import only"},
 		{"loadtest/judge", "actors", "may import only"},
 	} {
 		p := goPackage{ImportPath: module + "/" + c.from, Imports: []string{"fmt", module + "/" + c.to}}
@@ -241,23 +228,24 @@ func TestPackageNames(t *testing.T) {
 	}
 }
 
-// TestPurePackages: what a simulation must be able to repeat starts no goroutine. The linter (forbidigo) keeps clocks
-// and randomness out of the same packages.
+// TestPurePackages: what a simulation must be able to repeat starts no goroutine. The linter's configuration lists
+// these packages, and keeps clocks and randomness out of them.
 func TestPurePackages(t *testing.T) {
-	folders := strings.Fields(strings.Join(block(t, "pure"), " "))
 	config, err := os.ReadFile(".golangci.yml")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if rule := "path-except: ^(" + strings.Join(folders, "|") + ")/\n"; !strings.Contains(string(config), rule) {
-		t.Errorf("the linter is to look at the same packages: .golangci.yml needs %s", rule)
+	_, rest, _ := strings.Cut(string(config), "path-except: ")
+	pattern, _, _ := strings.Cut(rest, "\n")
+	pure := regexp.MustCompile(pattern)
+	if !pure.MatchString("actors/shard.go") || pure.MatchString("node/node.go") {
+		t.Fatalf("%q is not the list of pure packages", pattern)
 	}
 	for _, p := range listPackages(t, "./...") {
-		if !slices.ContainsFunc(folders, func(dir string) bool { return within(p.path(), dir) }) {
-			continue
-		}
 		for _, file := range p.GoFiles {
-			checkNoGoroutine(t, filepath.Join(p.Dir, file))
+			if pure.MatchString(path.Join(p.path(), file)) {
+				checkNoGoroutine(t, filepath.Join(p.Dir, file))
+			}
 		}
 	}
 }
@@ -293,22 +281,23 @@ func TestProductionUsesNoTestHooks(t *testing.T) {
 	}
 }
 
+var queries = []string{"query", "cluster/history/scan", "cluster/history/columns", "cluster/history/group"}
+
 // storedEventRules keep each rule about stored events in one place, because readers that repeat one come to disagree.
 // In a pattern, PB stands for the package of the entity kind's messages.
 var storedEventRules = []struct {
 	pattern, remedy string
-	// under is the directory that the rule covers, or "" for all. except has packages and files.
-	under  string
-	except []string
+	// under has the directories that the rule covers, or none for all. except has packages and files.
+	under, except []string
 }{
-	{`PB\.(Routing|Recheck)\b`, "read stored events with package eventlog", "",
+	{`PB\.(Routing|Recheck)\b`, "read stored events with package eventlog", nil,
 		// The kinds write the records, and the simulation's checker must not share the reader's mistakes.
 		[]string{"apps/stored/eventlog", "grains/app", "grains/app/decided", "test/sim"}},
-	{`PB\.(Event|Ranked|RetractEvent)\{\}`, "use package wire or eventlog", "query", nil},
-	{`pbwire\.(Bytes|Fixed64|Bool)\(`, "add a function to package wire", "query",
+	{`PB\.(Event|Ranked|RetractEvent)\{\}`, "use package wire or eventlog", queries, nil},
+	{`pbwire\.(Bytes|Fixed64|Bool)\(`, "add a function to package wire", queries,
 		[]string{"cluster/history/scan/extract.go"}}, // it reads an Any
-	{`pbwire\.\w+\(.*\bwire\.(Event|Recheck|Routing)\w+\)`, "add a function to package wire", "", nil},
-	{`[aA]pplied [<>]=? [\w.]*[cC]reated`, "use wire.BelongsTo", "internal", []string{"grains/app/wire"}},
+	{`pbwire\.\w+\(.*\bwire\.(Event|Recheck|Routing)\w+\)`, "add a function to package wire", nil, nil},
+	{`[aA]pplied [<>]=? [\w.]*[cC]reated`, "use wire.BelongsTo", nil, []string{"grains/app/wire", "test/sim"}},
 }
 
 func TestStoredEventsHaveOneReader(t *testing.T) {
@@ -325,7 +314,7 @@ func TestStoredEventsHaveOneReader(t *testing.T) {
 			}
 			for _, rule := range storedEventRules {
 				exempt := slices.Contains(rule.except, p.path()) || slices.Contains(rule.except, file)
-				if exempt || !strings.HasPrefix(file, rule.under) || strings.HasPrefix(file, "proto/") {
+				if exempt || rule.under != nil && !withinAny(file, rule.under) || strings.HasPrefix(file, "proto/") {
 					continue
 				}
 				use := regexp.MustCompile(strings.ReplaceAll(rule.pattern, "PB", alias)).Find(source)

@@ -1,5 +1,4 @@
-# Every package under proto/ gets its Go code next to it; what has a service gets grpc code too, and
-# connect code if browsers and HTTP/1.1 clients may call it.
+# Every package under proto/ gets its Go code next to it, and gRPC code if it has a service.
 version: v2
 inputs:
   - directory: proto
@@ -12,11 +11,11 @@ plugins:
     out: proto
     opt: paths=source_relative
     strategy: all
-  - local: [go, run, -modfile=tools/gen.mod, tools/codecs.go]
+  - local: [go, run, -modfile=tools/gen.mod, tools/codecs/codecs.go, tools/codecs/share.go]
     out: proto
     opt: paths=source_relative
     strategy: all
-    # This code is three times the size of protoc-gen-go's. List a new package only if it is on a hot path.
+    # Fast codecs double the code to compile. List a new package only if it is on a hot path.
     types: [granary.account.v1, granary.actor.v1, granary.app.v1, granary.auth.v1, granary.baseline.v1, granary.broker.v1,
       granary.demand.v1, granary.entity.v1,
       granary.feed.v1, granary.fraud.v1, granary.gossip.v1, granary.heartbeat.v1, granary.importlog.v1,
@@ -25,14 +24,3 @@ plugins:
       granary.probe.v1, granary.product.v1, granary.remote.v1, granary.retention.v1, granary.scan.v1,
       granary.shipment.v1, granary.sql.v1, granary.trees.v1, granary.user.v1, granary.v1, granary.view.v1,
       granary.window.v1]
-  - local: [go, tool, -modfile=tools/gen.mod, protoc-gen-connect-go]
-    out: proto
-    opt: paths=source_relative
-    strategy: all
-    exclude_types: [granary.peer.v1.PeerService, granary.peer.v1.ArchiveService, granary.peer.v1.TaskService,
-      granary.baseline.v1.BaselineService, granary.messaging.v1.TopicService, granary.messaging.v1.SubscriptionService,
-      granary.sql.v1.SQLService, granary.sql.v1.ViewService, granary.app.v1.AppService, granary.app.v1.BacktestService,
-      granary.app.v1.CatalogService, granary.app.v1.LabelService, granary.app.v1.RetractionService,
-      granary.app.v1.SourceService, granary.review.v1.ReviewService, granary.upgrade.v1.UpgradeService,
-      granary.sql.v1.SyncService, granary.operations.v1.OperationsService, granary.app.v1.RevenueService,
-      granary.app.v1.ActorService]

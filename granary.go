@@ -23,8 +23,8 @@ import (
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/app"
 	"github.com/granary-dev/granary/grains/system/importlog"
+	"github.com/granary-dev/granary/grains/system/keyring"
 	"github.com/granary-dev/granary/grains/system/queue"
-	"github.com/granary-dev/granary/internal/auth"
 	"github.com/granary-dev/granary/internal/resources"
 	"github.com/granary-dev/granary/messaging/connector"
 	"github.com/granary-dev/granary/node"
@@ -40,7 +40,7 @@ func Main(kinds ...*grains.Definition) {
 		paceGC()
 	}
 	kinds = slices.Concat(kinds, queue.Kinds(), app.Kinds())
-	catalog, err := grains.NewCatalog(append(slices.Clip(kinds), importlog.Kind.MustDefine(), auth.Kind.MustDefine(),
+	catalog, err := grains.NewCatalog(append(slices.Clip(kinds), importlog.Kind.MustDefine(), keyring.Kind.MustDefine(),
 		retention.Kind.MustDefine())...)
 	if err != nil {
 		fmt.Fprintf(os.Stderr, "error: invalid kind definitions: %v\n", err)

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/granary-dev/granary/messaging/broker"
+	"github.com/granary-dev/granary/cluster/history/published"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
 
@@ -25,7 +25,7 @@ decide:
 // publishAt sends a message without a producer, and with an event-time header.
 func (r *feedRig) publishAt(topic, header, text string) {
 	r.published[topic]++
-	m := &pb.TopicMessage{Key: "k", Text: text, Headers: map[string]string{broker.EventTimeHeader: header}}
+	m := &pb.TopicMessage{Key: "k", Text: text, Headers: map[string]string{published.EventTimeHeader: header}}
 	_, err := r.broker.Publish(r.t.Context(), &pb.PublishRequest{Topic: topic, Messages: []*pb.TopicMessage{m}})
 	r.must(err)
 }

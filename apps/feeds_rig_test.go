@@ -34,6 +34,7 @@ func newFeedRig(r *rig) *feedRig {
 	r.sleeps = true
 	b := broker.New(r.Grains.Catalog, r.node.Router(), shardcall.SystemClock{})
 	b.Apps, b.AppSources, b.Timers, b.Now = r.Ingest, r.Sources, r.Timers.Counted, r.Now
+	b.AwaitSends = r.Barrier.AwaitAll
 	r.Timers.Watermark = b.AppWatermark
 	return &feedRig{rig: r, broker: b, sequences: map[string]uint64{}, published: map[string]uint64{}}
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/granary-dev/granary/apps/write/timers"
+	"github.com/granary-dev/granary/cluster/history/published"
 	"github.com/granary-dev/granary/grains/app"
-	"github.com/granary-dev/granary/messaging/broker"
 )
 
 // decisionIDs returns the ids of the messages that a subscription would get from an owner.
@@ -17,7 +17,7 @@ func (r timerRig) decisionIDs(owner string) (ids []string) {
 	records, err := r.Grains.History(r.t.Context(), app.EntityKind, owner, 1, 0)
 	r.must(err)
 	for i := range records {
-		messages, err := broker.Source{Stream: app.DecisionStream}.Messages(1, records[i].Index, &records[i].Record)
+		messages, err := published.Selector{Stream: app.DecisionStream}.Messages(1, records[i].Index, &records[i].Record)
 		r.must(err)
 		for _, m := range messages {
 			ids = append(ids, m.Id)

@@ -16,7 +16,6 @@ import (
 	"github.com/granary-dev/granary/cluster/routing/intake"
 	"github.com/granary-dev/granary/grains/catalog"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
-	"github.com/granary-dev/granary/proto/granary/v1/granaryv1connect"
 )
 
 // FuzzPublishJSON: whatever the body, there is an answer: a result for each event, or one error in the form of the Connect
@@ -40,7 +39,7 @@ func FuzzPublishJSON(f *testing.F) {
 	f.Cleanup(func() { g.Stop(context.Background()) })
 	f.Fuzz(func(t *testing.T, body []byte) {
 		w := httptest.NewRecorder()
-		r := httptest.NewRequest(http.MethodPost, granaryv1connect.EventServicePublishProcedure, strings.NewReader(string(body)))
+		r := httptest.NewRequest(http.MethodPost, granaryv1.EventService_Publish_FullMethodName, strings.NewReader(string(body)))
 		r.Header.Set("Content-Type", "application/json")
 		g.http.Handler.ServeHTTP(w, r)
 		if w.Code == http.StatusOK {

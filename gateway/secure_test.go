@@ -30,6 +30,7 @@ import (
 	"github.com/granary-dev/granary/grains/app"
 	"github.com/granary-dev/granary/grains/catalog"
 	"github.com/granary-dev/granary/grains/system/importlog"
+	"github.com/granary-dev/granary/grains/system/keyring"
 	"github.com/granary-dev/granary/grains/system/queue"
 	"github.com/granary-dev/granary/internal/auth"
 	"github.com/granary-dev/granary/internal/certs"
@@ -86,7 +87,7 @@ func startSecured(t *testing.T, extra ...*grains.Definition) *secured {
 	s := &secured{t: t, dir: t.TempDir(), prepare: func(*gateway.Gateway) {}}
 	s.clock.Store(time.Now().UnixNano())
 	s.catalog = orPanic(grains.NewCatalog(
-		append(catalog.Definitions(), importlog.Kind.MustDefine(), auth.Kind.MustDefine(),
+		append(catalog.Definitions(), importlog.Kind.MustDefine(), keyring.Kind.MustDefine(),
 			retention.Kind.MustDefine())...))
 	s.catalog = orPanic(grains.NewCatalog(slices.Concat(app.Kinds(), queue.Kinds(), s.catalog.Kinds(), extra)...))
 	if err := certs.Init(s.dir, []string{"127.0.0.1"}, 100*time.Hour); err != nil {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/granary-dev/granary/apps"
 	"github.com/granary-dev/granary/apps/write/outbox"
+	"github.com/granary-dev/granary/cluster/history/published"
 	"github.com/granary-dev/granary/cluster/history/scan"
 	"github.com/granary-dev/granary/cluster/replication/lookup"
 	"github.com/granary-dev/granary/cluster/routing"
@@ -44,6 +45,7 @@ func (g *Gateway) Attach(all *grains.Catalog, router routing.Router, cluster Clu
 	*b = backend{all: all, catalog: publicCatalog(all), shards: shardcall.Caller{Router: router}, cluster: cluster,
 		broker: broker.New(all, router, shardcall.SystemClock{}), apps: apps.New(all, router, shardcall.SystemClock{})}
 	b.broker.Apps = b.apps.Ingest
+	b.broker.AwaitSends = b.apps.Barrier.AwaitAll
 	b.broker.AppSources = b.apps.Sources
 	b.broker.Timers = b.apps.Timers.Counted
 	b.apps.Ingest.Feeds = b.broker.CachedFeeds
@@ -55,7 +57,10 @@ func (g *Gateway) Attach(all *grains.Catalog, router routing.Router, cluster Clu
 		b.apps.Outbox.Client = source.Endpoints()
 	}
 	b.intake = intake.New(b.catalog, router.Table)
-	b.scanner = &scan.Cluster{Catalog: all, Router: router, Now: g.opts.Now, ExpiredBefore: b.broker.ExpiredBefore}
+	b.scanner = &scan.Cluster{Catalog: all, Router: router, Now: g.opts.Now,
+		ExpiredBefore: func(ctx context.Context, s published.Selector) int64 {
+			return b.broker.ExpiredBefore(ctx, broker.Source{Selector: s})
+		}}
 	pub := g.publisher
 	pub.guard, pub.router, pub.intake, pub.broker, pub.apps = g.guard, router, b.intake, b.broker, b.apps
 	b.ask, b.broker.Admit, b.broker.Now = pub.askHidden(all), pub.admitSource, g.opts.Now

@@ -17,6 +17,7 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/client"
+	"github.com/granary-dev/granary/cluster/history/published"
 	"github.com/granary-dev/granary/cluster/history/scan"
 	"github.com/granary-dev/granary/cluster/routing/shardcall"
 	"github.com/granary-dev/granary/internal/entry"
@@ -194,7 +195,7 @@ func TestReadersNoticeAnAbandonedSegment(t *testing.T) {
 
 	n := c.procs[0].node
 	b, start, read := broker.New(n.opts.Catalog, n.Router(), shardcall.SystemClock{}), []*brokerv1.Point{{}}, ""
-	merge := b.Merge(broker.Source{Kind: "note"}, 0, start, start) // the reader of views
+	merge := b.Merge(broker.Source{Selector: published.Selector{Kind: "note"}}, 0, start, start) // the reader of views
 	_, err = merge.Read(t.Context(), func(_ *entry.Header, r *entry.Record, _ bool) (bool, error) {
 		if r.Type == entry.Input && r.Kind == "note" {
 			read += fmt.Sprint(string(r.Key), r.Seq, " ")

@@ -273,7 +273,8 @@ func (p *Process) Node() *Node { return p.node }
 // Done yields the reason when the process cannot go on. Call Shutdown then.
 func (p *Process) Done() <-chan error { return p.done }
 
-// Shutdown refuses new events with a retryable error, waits until those in flight are answered, for gatewayStopTimeout at most, hands over what
+// Shutdown refuses new events with a retryable error, waits until those in flight are answered, for
+// gatewayStopTimeout at most, hands over what
 // the node leads, waits until all is committed and sent on (or ctx is done), and closes everything.
 func (p *Process) Shutdown(ctx context.Context) error {
 	p.stopping.Store(true)

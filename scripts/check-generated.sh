@@ -7,8 +7,7 @@ cd "$(dirname "$0")/.."
 copy=$(mktemp -d)
 trap 'rm -rf "$copy"' EXIT
 cp -R Makefile go.mod go.sum buf.yaml buf.gen.yaml tools proto examples "$copy"
-find "$copy/proto" -mindepth 2 -name '*.go' -delete
-find "$copy/examples" -name '*.pb.go' -delete
+find "$copy/proto" "$copy/examples" -name '*.pb.go' -delete
 
 make --no-print-directory -s -C "$copy" generate buf="'$(scripts/tool.sh buf)'"
 if ! diff -r proto "$copy/proto" || ! diff -r examples "$copy/examples"; then

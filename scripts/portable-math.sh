@@ -2,9 +2,7 @@
 # Fails if a kind could compute different results on different CPUs. It reads the arm64 assembly, where the compiler
 # fuses x*y + z. Arguments are package patterns; the default is all built-in kinds.
 set -eu
-[ $# -gt 0 ] || set -- ./grains/... ./grains/app/... ./grains/account/fraud/... ./grains/compute/learn \
-	./grains/compute/learn/boost ./grains/compute/learn/trees ./grains/product/recommend ./grains/compute/rule \
-	./grains/compute/affinity
+[ $# -gt 0 ] || set -- ./grains/...
 
 assembly=$(mktemp)
 trap 'rm -f "$assembly"' EXIT

@@ -13,8 +13,8 @@ timing=(./node ./test/e2e ./test/chaos ./cli/replay ./cluster/network/membership
 
 # To fit in CI, `race` tests whole nodes, their network, storage, queries and the client.
 race_packages=(./node ./gateway ./client ./cluster/network/membership ./cluster/network/transport ./internal/auth
-	./cluster/capacity/admission ./messaging/broker/... ./persistence ./query/... ./cli/replay
-	./gateway/api/app)
+	./cluster/capacity/admission ./messaging/... ./persistence ./query/... ./cluster/history/scan
+	./cluster/history/columns ./cluster/history/group ./cli/replay ./gateway/api/app)
 # These test data volume or follow the manual, which the race detector makes very slow. Other suites run them.
 no_race='TestLargeEntries|TestLargeStateThroughEveryNode|TestPendingRemindersAreOnDisk|TestRatings|TestApplications'
 no_race+='|TestQuarantine|TestQuickStart|Test.*Page'
@@ -53,11 +53,11 @@ replay_saved_cases() {
 	return $code
 }
 
-# The pure packages of ARCHITECTURE.md and the simulation start no goroutines, and chaos tests drive other processes.
+# The pure packages and the simulation start no goroutines, and chaos tests drive other processes.
 concurrent_packages() {
 	local pure
-	pure=$(awk '/^```pure/ { p = 1; next } /^```/ { p = 0 } p' ARCHITECTURE.md | xargs -n1 | any_of)
-	with_tests ./... | grep -vE "^\./(loadtest/(chaos|sim)|$pure)(/|$)"
+	pure=$(sed -n 's/.*path-except: //p' .golangci.yml)
+	with_tests ./... | sed 's|^\./||; s|$|/|' | grep -vE "^test/(chaos|sim)/|$pure" | sed 's|^|./|; s|/$||'
 }
 
 # run_linked BINARIES FLAG... PACKAGE runs a test binary and reports as `go test` does.
@@ -87,7 +87,7 @@ fi
 case $suite in
 short)
 	flags=(-test.timeout=10m "-test.skip=^($long_tests)$")
-	patterns='./apps/... ./gateway ./gateway/api/... ./persistence/... ./...'
+	patterns='./test/frozen ./test/lives ./apps/... ./gateway/... ./persistence/... ./...'
 	;;
 core)
 	flags=(-test.timeout=10m "-test.run=^($core_tests)$")

@@ -160,7 +160,7 @@ func (r *Registry) LoadFresh(ctx context.Context, name string) (*App, error) {
 
 func existing(name string, a *App, err error) (*App, error) {
 	if err == nil && a.App == nil {
-		return nil, answer.InvalidCode(codes.NotFound, UnknownApp, "app",
+		return nil, answer.InvalidCode(codes.NotFound, answer.UnknownApp, "app",
 			"unknown app %q; granary app ls lists the apps", name)
 	}
 	return a, err
@@ -171,7 +171,8 @@ func (r *Registry) Read(ctx context.Context, name string) (*App, error) { return
 
 func (r *Registry) read(ctx context.Context, name string, timeout time.Duration) (*App, error) {
 	if !spec.ValidApp(name) {
-		return nil, answer.InvalidCode(codes.NotFound, UnknownApp, "app", "%q is not the name of an app", excerpt.Of(name))
+		return nil, answer.InvalidCode(codes.NotFound, answer.UnknownApp, "app", "%q is not the name of an app",
+			excerpt.Of(name))
 	}
 	kind, err := r.Grains.Kind(app.RegistryKind)
 	if err != nil {

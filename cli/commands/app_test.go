@@ -18,7 +18,7 @@ import (
 	"github.com/granary-dev/granary/cluster/network/nodetls"
 	"github.com/granary-dev/granary/gateway"
 	"github.com/granary-dev/granary/grains/system/importlog"
-	"github.com/granary-dev/granary/internal/auth"
+	"github.com/granary-dev/granary/grains/system/keyring"
 	"github.com/granary-dev/granary/internal/certs"
 	"github.com/granary-dev/granary/node"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -181,7 +181,7 @@ func startWithRolesAnd(t *testing.T, c gateway.Connectors) (s *session, flags st
 		t.Fatal(err)
 	}
 	server := testnode.Serve(t, node.ProcessOptions{Cluster: node.ClusterOptions{TLS: store}, Connectors: c,
-		Options: node.Options{Catalog: testapp.Catalog(importlog.Kind.MustDefine(), auth.Kind.MustDefine())}})
+		Options: node.Options{Catalog: testapp.Catalog(importlog.Kind.MustDefine(), keyring.Kind.MustDefine())}})
 	s, flags = &session{t: t, dir: "none", target: server.Addr()}, " --timeout 1m --certs-dir "+dir
 	return s, flags, func(role string) string {
 		created := s.granary("auth key create k --target --role "+role+flags, "")

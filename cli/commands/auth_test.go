@@ -13,7 +13,7 @@ import (
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/catalog"
 	"github.com/granary-dev/granary/grains/system/importlog"
-	"github.com/granary-dev/granary/internal/auth"
+	"github.com/granary-dev/granary/grains/system/keyring"
 	"github.com/granary-dev/granary/internal/certs"
 	"github.com/granary-dev/granary/node"
 	"github.com/granary-dev/granary/persistence/retention"
@@ -28,7 +28,7 @@ func TestCommandsWithLeastPrivilege(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	kinds, _ := grains.NewCatalog(append(catalog.Definitions(), importlog.Kind.MustDefine(), auth.Kind.MustDefine(),
+	kinds, _ := grains.NewCatalog(append(catalog.Definitions(), importlog.Kind.MustDefine(), keyring.Kind.MustDefine(),
 		retention.Kind.MustDefine())...)
 	p, err := node.Serve(t.Context(), node.ProcessOptions{
 		Options: node.Options{DataDir: t.TempDir(), Catalog: kinds, Shards: 2}, Listen: "127.0.0.1:0",

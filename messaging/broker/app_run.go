@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/cluster/history/published"
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/grains/system/queue"
 	"github.com/granary-dev/granary/messaging/ordered"
@@ -37,9 +38,9 @@ func (m *appMessage) convert(sink *pb.KindSink, created int64) {
 	m.input.FallbackID, m.input.Headers = m.Id, m.Headers
 	m.input.JSON, m.invalid = appEvent(m.Message)
 	m.sent = m.Published
-	if header := m.Headers[EventTimeHeader]; header != "" {
+	if header := m.Headers[published.EventTimeHeader]; header != "" {
 		m.claimed = math.MaxInt64
-		if t, ok := ParseEventTime(header); ok && t.UnixMicro() > 0 {
+		if t, ok := published.ParseEventTime(header); ok && t.UnixMicro() > 0 {
 			m.claimed = t.UnixMicro()
 			m.sent = min(m.sent, m.claimed)
 		}

@@ -51,6 +51,8 @@ type Broker struct {
 	AppSources AppSources
 	// Timers, if set before the first use, returns the timers that count in the decisions on an app's feeds.
 	Timers func(ctx context.Context, app string, feeds []ordered.Feed) ([]ordered.Timer, error)
+	// AwaitSends waits until the sends of all stored events have arrived. It must be set together with Apps.
+	AwaitSends func(context.Context) error
 	// Problems is the board for the workers that use this broker. It may be nil.
 	Problems *problem.Board
 	// Now may be replaced by the cluster's clock before the first use. Ages are measured with it.

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/granary-dev/granary/cluster/history/published"
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/cluster/routing/shardcall"
@@ -81,11 +82,12 @@ func TestScanReportsARollback(t *testing.T) {
 func FuzzUnpack(f *testing.F) {
 	f.Add([]byte("\x0a\x03\x02\x22\x00"))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		_, _ = unpack(data)
+		_, _ = published.Unpack(data)
 		r := &newRecord{}
 		r.add(&pb.Message{})
 		r.add(&pb.Message{Data: data})
-		if got, err := unpack(r.envelope().Payload); err != nil || len(got) != 2 || !bytes.Equal(got[1].Data, data) {
+		got, err := published.Unpack(r.envelope().Payload)
+		if err != nil || len(got) != 2 || !bytes.Equal(got[1].Data, data) {
 			t.Errorf("got %v, %v", got, err)
 		}
 	})

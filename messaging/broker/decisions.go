@@ -68,7 +68,7 @@ func newDecisionReader(apps Apps, s *pb.Subscription) *decisionReader {
 
 // complete takes a record and its messages. A message that has outlived its record gets no features.
 func (r *decisionReader) complete(ctx context.Context, stored *entry.Record, found *record) (err error) {
-	m, decided := found.items[len(found.items)-1], &appv1.Decided{} // a turn makes one decision
+	m, decided := found.Items[len(found.Items)-1], &appv1.Decided{} // a turn makes one decision
 	if decided.UnmarshalVT(m.Data) != nil || decided.Decision == nil {
 		return nil
 	}

@@ -100,7 +100,7 @@ type slot struct {
 
 func (s slot) fill(r *record, detach bool) {
 	first := int(s.point.Item)
-	for i, m := range r.messages(first, first+len(s.into)) {
+	for i, m := range r.Messages(first, first+len(s.into)) {
 		if detach {
 			m = detached(m)
 		}

@@ -1,21 +1,6 @@
 package broker
 
-import (
-	"time"
-
-	"github.com/granary-dev/granary/grains/app/plan"
-)
-
-// EventTimeHeader sets the event time of a topic message.
-const EventTimeHeader = "event-time"
-
-// ParseEventTime reads the value of an [EventTimeHeader]. It has the forms of an app's time fields.
-func ParseEventTime(header string) (time.Time, bool) {
-	if t, err := time.Parse(time.RFC3339, header); err == nil { // unlike a field, it keeps its nanoseconds
-		return t, true
-	}
-	return plan.ParseTimeField(header)
-}
+import "time"
 
 // invalidTimesLast is how long a feed reports the events whose header it could not use.
 const invalidTimesLast = 10 * time.Minute

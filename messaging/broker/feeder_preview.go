@@ -70,7 +70,7 @@ func (f *appFeed) previewPage(ctx context.Context, p *shardPreview, w *walk) err
 	bytes := 0
 	w.source, w.notBefore, w.selects = f.source, f.state.NotBefore, f.state.owned(w.shard)
 	w.visit = func(at *brokerv1.Point, r *record) bool {
-		for _, m := range r.items {
+		for _, m := range r.Items {
 			if m != nil && r.time >= f.before && f.matches(m) {
 				page = append(page, &buffered{appMessage: appMessage{delivery: delivery{m, r.origin}},
 					at: messageAddress{address: addressOf(w.shard, at)}})

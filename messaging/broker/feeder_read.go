@@ -248,7 +248,7 @@ func (f *appFeed) scanShard(ctx context.Context, shard uint64) error {
 		}
 		r, first := s.records[addressOf(shard, span.Point)], int(span.Point.Item)
 		horizon = r.Published
-		for i, m := range r.messages(first, first+len(span.Sizes)) {
+		for i, m := range r.Messages(first, first+len(span.Sizes)) {
 			all = append(all, &buffered{appMessage: appMessage{delivery: delivery{detached(m), r.origin}},
 				at: addressIn(shard, span, i-first), size: int(span.Sizes[i-first]), scans: f.journaled + len(f.scans) + 1})
 		}

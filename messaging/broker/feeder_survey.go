@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/granary-dev/granary/apps/write/barrier"
 	"github.com/granary-dev/granary/messaging/align"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
@@ -161,7 +160,7 @@ func (w *Feeder) partitionsOf(ctx context.Context, topic string) (all []Partitio
 func (w *Feeder) awaitProducers(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, sendsTimeout)
 	defer cancel()
-	err := w.unlessDown(anyShard, func() error { return (&barrier.Waiter{Grains: &w.Broker.grains}).AwaitAll(ctx) })
+	err := w.unlessDown(anyShard, func() error { return w.Broker.AwaitSends(ctx) })
 	for _, f := range w.feeds {
 		if err != nil {
 			f.upstream = errSendsDelayed

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/cluster/history/published"
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/cluster/routing/intake"
 	"github.com/granary-dev/granary/grains"
@@ -144,10 +145,10 @@ func (b *Broker) convert(r *reader, kind *grains.Definition, d delivery) (f forw
 	event := &granaryv1.Event{
 		Grain: kind.Name + "/" + key, Type: typ.Name, Payload: &granaryv1.Event_Protobuf{Protobuf: payload},
 	}
-	if text, ok := d.Headers[EventTimeHeader]; ok {
-		t, ok := ParseEventTime(text)
+	if text, ok := d.Headers[published.EventTimeHeader]; ok {
+		t, ok := published.ParseEventTime(text)
 		if !ok {
-			return f, fmt.Errorf("header %s: %.40q is not a time, such as 2026-03-01T12:00:00Z", EventTimeHeader, text)
+			return f, fmt.Errorf("header %s: %.40q is not a time, such as 2026-03-01T12:00:00Z", published.EventTimeHeader, text)
 		}
 		event.Time, d.eventTime = timestamppb.New(t), max(1, t.UnixNano())
 	}

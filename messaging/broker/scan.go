@@ -130,7 +130,7 @@ func (s *scanner) collect(scan *brokerv1.Scan, p *brokerv1.Point, r *record, wan
 		s.batches = append(s.batches, r.Published)
 	}
 	var span *brokerv1.Span
-	for i, m := range r.items {
+	for i, m := range r.Items {
 		if m == nil {
 			span = nil
 			continue

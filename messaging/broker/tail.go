@@ -3,6 +3,7 @@ package broker
 import (
 	"strings"
 
+	"github.com/granary-dev/granary/cluster/history/published"
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/grains/system/queue"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
@@ -18,10 +19,10 @@ func MessageOf(item *granaryv1.SubscribeItem) (*pb.Message, error) {
 	}
 	position, err := answer.ParsePosition(in.GetPosition())
 	m.Grain, m.Type, m.Data = item.GetGrain(), in.GetType(), in.GetPayloadProtobuf()
-	m.Key, m.Tombstone = streamKey(in.GetKey(), key), in.GetTombstone()
-	r := &record{items: append(make([]*pb.Message, in.GetEffect()), m), position: position}
-	r.time = in.GetTime().AsTime().UnixMicro()
-	for _, identified := range r.messages(0, len(r.items)) {
+	m.Key, m.Tombstone = published.StreamKey(in.GetKey(), key), in.GetTombstone()
+	r := published.Record{Items: append(make([]*pb.Message, in.GetEffect()), m), Position: position,
+		Time: in.GetTime().AsTime().UnixMicro()}
+	for _, identified := range r.Messages(0, len(r.Items)) {
 		m = identified
 	}
 	return m, err

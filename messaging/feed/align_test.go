@@ -18,6 +18,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/cluster/history/published"
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/cluster/routing/shardcall"
 	"github.com/granary-dev/granary/internal/problem"
@@ -253,8 +254,8 @@ func TestMessageTimes(t *testing.T) {
 	r.publish("t", event(0, 0))
 	r.subscribe(false, "t")
 	old, future := event(1, 1), event(2, 2)
-	old.Headers = map[string]string{broker.EventTimeHeader: "1970-01-01T00:00:07Z"}
-	future.Headers = map[string]string{broker.EventTimeHeader: "2999-01-01T00:00:00Z"}
+	old.Headers = map[string]string{published.EventTimeHeader: "1970-01-01T00:00:07Z"}
+	future.Headers = map[string]string{published.EventTimeHeader: "2999-01-01T00:00:00Z"}
 	r.publish("t", old, future, event(3, 3))
 	r.run(nil)
 	got := r.await(4)

@@ -9,7 +9,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/granary-dev/granary/apps/registry"
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/grains/system/queue"
 	"github.com/granary-dev/granary/internal/problem"
@@ -38,7 +37,7 @@ var (
 		return "view " + name + " is failing and makes no progress", "read the error with granary view show " + name
 	}}
 	pushFeed = &Type{"push_failing", func(name string, err error) (_, _ string) {
-		if reason := answer.Of(err).Reason; reason == registry.UnknownApp || reason == registry.UnknownEvent {
+		if reason := answer.Of(err).Reason; reason == answer.UnknownApp || reason == answer.UnknownEvent {
 			return "push subscription " + name + " is waiting, because its app or event does not exist",
 				"apply an app with that event, or delete the subscription"
 		}

@@ -12,8 +12,8 @@ import (
 	"github.com/granary-dev/granary/apps"
 	"github.com/granary-dev/granary/cluster/routing/shardcall"
 	"github.com/granary-dev/granary/grains/samples/probe"
+	"github.com/granary-dev/granary/grains/system/keyring"
 	"github.com/granary-dev/granary/grains/system/review"
-	"github.com/granary-dev/granary/internal/auth"
 	"github.com/granary-dev/granary/node"
 	"github.com/granary-dev/granary/node/backup"
 	"github.com/granary-dev/granary/persistence/archive"
@@ -24,7 +24,7 @@ import (
 	"github.com/granary-dev/granary/test/testkit/testnode"
 )
 
-var kinds = testapp.Catalog(probe.Kind.MustDefine(), auth.Kind.MustDefine(), review.Kind.MustDefine())
+var kinds = testapp.Catalog(probe.Kind.MustDefine(), keyring.Kind.MustDefine(), review.Kind.MustDefine())
 
 // cluster is a node whose clock a test can advance, and its backups.
 type cluster struct {

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/granary-dev/granary/grains/app"
-	"github.com/granary-dev/granary/internal/auth"
+	"github.com/granary-dev/granary/grains/system/keyring"
 	"github.com/granary-dev/granary/node/backup"
 	"github.com/granary-dev/granary/persistence/retention"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -21,7 +21,7 @@ import (
 	"github.com/granary-dev/granary/test/testkit"
 )
 
-const credentials = "granary.auth/" + auth.RegistryKey
+const credentials = "granary.auth/" + keyring.RegistryKey
 
 // mark returns a time that separates the earlier records from the later ones.
 func (c *cluster) mark() time.Time {

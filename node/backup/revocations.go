@@ -6,15 +6,15 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/auth"
+	"github.com/granary-dev/granary/grains/system/keyring"
 	authv1 "github.com/granary-dev/granary/proto/granary/auth/v1"
 )
 
-var credentialsGrain = grains.Ref{Kind: auth.Kind.Name, Key: auth.RegistryKey}
+var credentialsGrain = grains.Ref{Kind: keyring.Kind.Name, Key: keyring.RegistryKey}
 
 func (w *restoration) credentials() (*authv1.Registry, error) {
 	registry := &authv1.Registry{}
-	return registry, w.readState(auth.Kind.MustDefine(), auth.RegistryKey, registry)
+	return registry, w.readState(keyring.Kind.MustDefine(), keyring.RegistryKey, registry)
 }
 
 // keepRevocations journals the revocations of a later registry, so that they are in force before the first request.
@@ -47,7 +47,7 @@ func (w *restoration) keepRevocations(later *authv1.Registry, sameTimeline bool)
 			w.result.RevokedCertificates = append(w.result.RevokedCertificates, c.Fingerprint)
 		}
 	}
-	err = w.runTurns(auth.Kind.MustDefine(), auth.RegistryKey, events)
+	err = w.runTurns(keyring.Kind.MustDefine(), keyring.RegistryKey, events)
 	if err != nil {
 		return fmt.Errorf("cannot repeat a revocation: %w", err)
 	}

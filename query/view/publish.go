@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/granary-dev/granary/cluster/history/published"
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/internal/sqlvalue"
 	"github.com/granary-dev/granary/messaging/broker"
@@ -65,7 +66,7 @@ func (p *publisher) row(w *window, row *sqlv1.Row) (int, error) {
 		return 0, err
 	}
 	if w != p.window && w.end != 0 {
-		p.window, p.headers = w, map[string]string{broker.EventTimeHeader: w.startText()}
+		p.window, p.headers = w, map[string]string{published.EventTimeHeader: w.startText()}
 	}
 	m := &pb.TopicMessage{Data: data, Headers: p.headers}
 	if p.key >= 0 {

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/granary-dev/granary/cluster/history/published"
 	"github.com/granary-dev/granary/cluster/history/scan"
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/messaging/broker"
@@ -123,7 +124,7 @@ func (q *query) resolveSource(ctx context.Context, catalog *sql.Catalog) (err er
 		return invalid("source", "must name the table to follow, one of: %s", strings.Join(names, ", "))
 	}
 	q.settings.Source, q.table, q.request = table.Name, table, table.Scan
-	q.request.Details, q.source = true, broker.Source{Kind: table.Scan.Name}
+	q.request.Details, q.source = true, broker.Source{Selector: published.Selector{Kind: table.Scan.Name}}
 	if table.Type == sqlv1.TableType_TABLE_TYPE_TOPIC {
 		q.topic, err = q.Broker.Topic(ctx, table.Scan.Name)
 	}

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 
 	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/cluster/history/scan"
 	"github.com/granary-dev/granary/cluster/routing/answer"
@@ -53,7 +54,7 @@ type Service struct {
 // Create implements ViewService.CreateView.
 func (s *Service) Create(ctx context.Context, req *sqlv1.CreateViewRequest, allow Allow,
 ) (*sqlv1.CreateViewResponse, error) {
-	if req.Query.SizeVT() > maxQueryBytes {
+	if proto.Size(req.Query) > maxQueryBytes {
 		return nil, invalid("sql", "a view's statement and parameters may have at most %d bytes", maxQueryBytes)
 	}
 	d := &viewv1.Definition{Name: req.View}

@@ -190,7 +190,7 @@ func documentedProblems(t *testing.T) (conditions []string) {
 	table := monitoringTable(t, "`condition`")
 	for _, m := range regexp.MustCompile("`(\\w+)`").FindAllStringSubmatch(table, -1) {
 		conditions = append(conditions, m[1])
-		grep := exec.Command("git", "grep", "-qF", `"`+m[1]+`"`, "--", "../*.go", ":!../*_test.go")
+		grep := exec.Command("git", "grep", "-qF", `"`+m[1]+`"`, "--", "../../*.go", ":!../../*_test.go")
 		if err := grep.Run(); err != nil {
 			t.Errorf("no code reports the problem %s: %v", m[1], err)
 		}

@@ -6,14 +6,14 @@ import (
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/catalog"
 	"github.com/granary-dev/granary/grains/system/importlog"
-	"github.com/granary-dev/granary/internal/auth"
+	"github.com/granary-dev/granary/grains/system/keyring"
 	pb "github.com/granary-dev/granary/proto/granary/probe/v1"
 	"github.com/granary-dev/granary/test/testkit/testapp"
 )
 
 // kinds are those of the binary, and a user's kind that has been changed since testdata/main.go.
 var kinds = testapp.Catalog(slices.Concat(catalog.Definitions(), []*grains.Definition{
-	importlog.Kind.MustDefine(), auth.Kind.MustDefine(), counter.MustDefine()})...)
+	importlog.Kind.MustDefine(), keyring.Kind.MustDefine(), counter.MustDefine()})...)
 
 var counter = grains.Kind[*pb.Reply]{Name: "counter", Version: 2, Handlers: counterHandlers(10),
 	Earlier: []grains.Logic[*pb.Reply]{{Version: 1, Handlers: counterHandlers(1)}}}

@@ -3,6 +3,7 @@ package lint
 import (
 	"go/ast"
 	"path"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,17 +16,32 @@ var calledIndirectly = []string{
 	"MarshalJSON", "MarshalText", "ProtoMethods", "MaxVersion", "NewIDs", "ConvertToNative",
 	// SQLite
 	"BestIndex", "CheckReservedLock", "DeviceCharacteristics", "FullPathname", "Inverse", "RowID", "SectorSize",
+	// gRPC
+	"GRPCStatus", "SetHeader", "SendHeader", "PutStream",
+	// protoactor-go
+	"PostSystemMessage", "RegisterHandlers", "UserMessageCount",
+	// memberlist
+	"NodeMeta", "NotifyAlive", "NotifyJoin", "NotifyUpdate", "NotifyLeave", "NotifyPingComplete", "NotifyConflict",
+	"AckPayload", "NotifyMsg", "GetBroadcasts", "LocalState", "MergeRemoteState",
+	// Pebble and Raft
+	"UpdateGetAllowedWithoutPermission", "MeasureCPU", "CumulativeStats", "Preallocate", "Debugf", "Infof",
 	// Starlark
 	"Iterate", "SetIndex",
 	// cli/eval/report.html
 	"Polyline",
 }
 
-// testProbes are counters with which the tests of other packages bound the work of a read.
+// testProbes serve only tests, but need a package's unexported names: counters of work, and a few others.
 var testProbes = []symbol{
 	{"cluster/history/scan", "RecordsRead"}, {"cluster/history/scan", "ColumnRowsRead"},
 	{"cluster/history/scan", "ColumnBytesRead"},
+	{"cli/config", "Sample"}, {"cli/config", "Table"}, {"cluster/replication", "ReplicaID"}, {name: "Persisted"},
+	{"loadtest/ratings", "Open"}, {"loadtest/transactions", "Open"}, {name: "Summary"},
 }
+
+// calledFromOutside matches the files whose callers are users' programs, generated code or test drivers.
+var calledFromOutside = regexp.MustCompile(
+	`^((examples|proto|tools|test/(chaos|crash|sim))/.*|(client/|grains/((grainstest|catalog|window|portable)/)?)?[^/]+)$`)
 
 // testSupport has the directories whose functions exist for tests.
 var testSupport = []string{"test/testkit", "persistence/archive/archivetest"}
@@ -74,7 +90,7 @@ func addUses(used map[symbol]bool, f sourceFile) {
 	}
 }
 
-// unusedFunctions returns the functions and methods below internal/ that only tests use, or nothing does.
+// unusedFunctions returns the functions and methods outside the public API that only tests use, or nothing does.
 func unusedFunctions(files []sourceFile) (unused []string) {
 	byProduct, byTests := map[symbol]bool{}, map[symbol]bool{}
 	for _, name := range calledIndirectly {
@@ -91,7 +107,7 @@ func unusedFunctions(files []sourceFile) (unused []string) {
 		}
 	}
 	for _, f := range files {
-		if f.isTest() || !within(f.path, "internal") {
+		if f.isTest() || calledFromOutside.MatchString(f.path) {
 			continue
 		}
 		for _, decl := range f.Decls {
@@ -131,7 +147,7 @@ func TestUnusedFunctionsAreFound(t *testing.T) {
 			func (T) Guard() {}`),
 		parse(t, "internal/a/a_test.go", `package a; func TestA() { Tested(); T{}.Guard(); testkit.Wait() }`),
 		parse(t, "test/testkit/testkit.go", `package testkit; func (T) Wait() {}; func Idle() {}`),
-		parse(t, "cmd/main.go", "package main"+imports+`func Public() { a.Used(); a.T{}.Called(); b.Namesake() }`),
+		parse(t, "cmd/main.go", "package main"+imports+`func main() { a.Used(); a.T{}.Called(); b.Namesake() }`),
 	})
 	want := []string{"internal/a/a.go: Recursive", "internal/a/a.go: Tested", "internal/a/a.go: Namesake",
 		"internal/a/a.go: Guard", "test/testkit/testkit.go: Idle"}

@@ -64,7 +64,7 @@ func (a *appClients) succeeded(n *node, what string, err error) bool {
 		return n.alive
 	}
 	r := answer.Of(err)
-	if r.RetryAfter == 0 && r.Reason != registry.UnknownEvent && !w.storage.explains(err.Error()) {
+	if r.RetryAfter == 0 && r.Reason != answer.UnknownEvent && !w.storage.explains(err.Error()) {
 		w.fail("%s failed: %v", what, err)
 	}
 	return false

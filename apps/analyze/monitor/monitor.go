@@ -107,7 +107,7 @@ func (m *FaultMonitor) Check(ctx context.Context) {
 			continue
 		}
 		found, err := m.read(ctx, listing.Name)
-		if err == nil || answer.Of(err).Reason != registry.UnknownApp {
+		if err == nil || answer.Of(err).Reason != answer.UnknownApp {
 			found.timers = m.Service.readTimers(ctx, listing.Name, found.timers)
 			next[listing.Name] = found
 		}

@@ -93,7 +93,7 @@ func (s *Service) RetractEvents(ctx context.Context, req *appv1.RetractEventsReq
 func checkRetraction(a *registry.App, req *appv1.RetractEventsRequest) error {
 	switch event := a.Event(req.Event); {
 	case event == nil:
-		return registry.Unknown(registry.UnknownEvent, "event", req.Event, spec.Names(a.Newest().Events))
+		return registry.Unknown(answer.UnknownEvent, "event", req.Event, spec.Names(a.Newest().Events))
 	case event.ShownBy != "":
 		return errRanked()
 	case event.Each != "":

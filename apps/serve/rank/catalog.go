@@ -134,9 +134,9 @@ func (s Catalogs) open(ctx context.Context, name, event string) (*catalog, error
 	}
 	e := a.Active.Event(event)
 	if a.Event(event) == nil {
-		return nil, registry.Unknown(registry.UnknownEvent, "event", event, spec.Names(a.Newest().Events))
+		return nil, registry.Unknown(answer.UnknownEvent, "event", event, spec.Names(a.Newest().Events))
 	} else if subjectPrefix(e) != subjectPrefix(a.Newest().Event(event)) {
-		return nil, a.ErrPending(registry.UnknownEvent, "event", event)
+		return nil, a.ErrPending(answer.UnknownEvent, "event", event)
 	} else if subjectPrefix(e) == "" {
 		return nil, answer.Invalid(registry.InvalidEvent, "event",
 			"%s is not a catalogue; it needs replaces: true and an entity",

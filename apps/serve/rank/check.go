@@ -31,7 +31,7 @@ func (s Catalogs) CheckItems(ctx context.Context, req *appv1.CheckItemsRequest) 
 		return nil, err
 	}
 	if a.Event(req.Event) == nil {
-		return nil, registry.Unknown(registry.UnknownEvent, "event", req.Event, spec.Names(a.Newest().Events))
+		return nil, registry.Unknown(answer.UnknownEvent, "event", req.Event, spec.Names(a.Newest().Events))
 	}
 	return s.checker(a).Check(ctx, req)
 }
@@ -45,7 +45,7 @@ func (s Catalogs) CheckRecent(ctx context.Context, board *problem.Board) {
 		switch {
 		case err == nil:
 			return s.checker(a), nil
-		case answer.Of(err).Reason == registry.UnknownApp:
+		case answer.Of(err).Reason == answer.UnknownApp:
 			return itemcheck.Checker{}, nil
 		}
 		return itemcheck.Checker{}, err

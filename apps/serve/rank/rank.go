@@ -156,9 +156,9 @@ func rankerOf(a *registry.App, event string) (*plan.Ranker, error) {
 	case e != nil && e.Ranker != nil:
 		return e.Ranker, nil
 	case spec.Index(a.Newest().Spec.Rank, event) >= 0:
-		return nil, a.ErrPending(registry.UnknownEvent, "event", event)
+		return nil, a.ErrPending(answer.UnknownEvent, "event", event)
 	}
-	return nil, answer.InvalidCode(codes.NotFound, registry.UnknownEvent, "event",
+	return nil, answer.InvalidCode(codes.NotFound, answer.UnknownEvent, "event",
 		"%s is not ranked; add it to rank in the app file", event)
 }
 

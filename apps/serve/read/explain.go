@@ -59,7 +59,7 @@ func (s *Service) FindCase(ctx context.Context, req *appv1.ExplainDecisionReques
 	if spec.ValidName(req.Event) {
 		events = []string{req.Event}
 	} else if req.Event != "" {
-		return nil, nil, registry.Unknown(registry.UnknownEvent, "event", req.Event, events)
+		return nil, nil, registry.Unknown(answer.UnknownEvent, "event", req.Event, events)
 	}
 	cases, opened, err := s.readCases(ctx, a, req, events)
 	if err == nil && len(opened) == 0 && len(events) > 0 {
@@ -132,7 +132,7 @@ func errNoDecision(a *registry.App, req *appv1.ExplainDecisionRequest, cases map
 	}
 	switch {
 	case req.Event != "" && a.Event(req.Event) == nil:
-		return registry.Unknown(registry.UnknownEvent, "event", req.Event, spec.Names(a.Newest().Events))
+		return registry.Unknown(answer.UnknownEvent, "event", req.Event, spec.Names(a.Newest().Events))
 	case len(events) == 0:
 		message = req.App + " decides on no event; name the type of an event that an earlier version decided on"
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/granary-dev/granary/apps/registry"
+	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/grains/app/aggregate"
 	"github.com/granary-dev/granary/grains/app/eval"
 	"github.com/granary-dev/granary/grains/app/plan"
@@ -19,9 +20,9 @@ func (s *Service) Preview(ctx context.Context, req *appv1.PreviewEventRequest) (
 	err := s.withApp(ctx, req.App, func(a *registry.App) (revision uint64, err error) {
 		event := a.Active.Event(req.Event)
 		if event == nil && a.Event(req.Event) != nil {
-			return 0, a.ErrPending(registry.UnknownEvent, "event", req.Event)
+			return 0, a.ErrPending(answer.UnknownEvent, "event", req.Event)
 		} else if event == nil {
-			return 0, registry.Unknown(registry.UnknownEvent, "event", req.Event, spec.Names(a.Active.Events))
+			return 0, registry.Unknown(answer.UnknownEvent, "event", req.Event, spec.Names(a.Active.Events))
 		}
 		fields, fault := event.Check(req.Json, s.Apps.Now())
 		if fault != nil {

@@ -7,7 +7,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/granary-dev/granary/apps/registry"
 	"github.com/granary-dev/granary/apps/stored/entities"
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/grains/app/plan"
@@ -26,7 +25,7 @@ func (s Service) WithoutAlias(ctx context.Context, sources []string, filter *rev
 			continue
 		}
 		id, err := s.resolveAlias(ctx, strings.TrimPrefix(source, AppPrefix), filter.Key)
-		if err != nil && answer.Of(err).Reason != registry.UnknownApp {
+		if err != nil && answer.Of(err).Reason != answer.UnknownApp {
 			return nil, err
 		}
 		if id != "" {

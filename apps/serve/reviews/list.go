@@ -122,7 +122,7 @@ func (q *search) read(ctx context.Context, keys []string) (cases []*reviewv1.Cas
 		var a *registry.App
 		if e != nil {
 			a, err = q.appOf(ctx, c.Source)
-			if err != nil && answer.Of(err).Reason == registry.UnknownApp { // it is being deleted
+			if err != nil && answer.Of(err).Reason == answer.UnknownApp { // it is being deleted
 				continue
 			} else if err != nil {
 				return nil, err

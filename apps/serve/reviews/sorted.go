@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/granary-dev/granary/apps/registry"
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	reviewv1 "github.com/granary-dev/granary/proto/granary/review/v1"
 )
@@ -62,7 +61,7 @@ func (q *search) fromIndexes(ctx context.Context, after string, limit int) (*sum
 	all, order := &summary{sums: totals{}}, orderingOf(q.filter)
 	for _, source := range q.sources {
 		responses, err := q.readIndexes(ctx, source, after, limit)
-		if err != nil && answer.Of(err).Reason != registry.UnknownApp { // an app that is being deleted has no cases
+		if err != nil && answer.Of(err).Reason != answer.UnknownApp { // an app that is being deleted has no cases
 			return nil, err
 		}
 		for _, res := range responses {

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/granary-dev/granary/actors"
-	"github.com/granary-dev/granary/apps/registry"
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/cluster/routing/shardcall"
 	"github.com/granary-dev/granary/grains"
@@ -43,7 +42,7 @@ func (s *Service) DeleteGrain(ctx context.Context, key string) (*v1.DeleteGrainR
 	switch {
 	case err == nil:
 		return s.erase(ctx, key)
-	case answer.Of(err).Reason != registry.UnknownApp:
+	case answer.Of(err).Reason != answer.UnknownApp:
 		return nil, err
 	}
 	return s.Grains.DeleteGrain(ctx, grains.Ref{Kind: actor.Kind, Key: key}) // it has no app, so no caller waits

@@ -109,7 +109,7 @@ func checkSendable(a *registry.App, event string) error {
 }
 
 func errUnknownEvent(a *registry.App, event string) error {
-	return registry.Unknown(registry.UnknownEvent, "event", event, spec.Names(a.Newest().Events))
+	return registry.Unknown(answer.UnknownEvent, "event", event, spec.Names(a.Newest().Events))
 }
 
 func (s *Service) newBatch(a *registry.App, event string) (_ *Batch, err error) {

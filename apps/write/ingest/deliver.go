@@ -38,7 +38,7 @@ func (s *Service) CheckEvent(ctx context.Context, name, event string) error {
 // EventAt returns a type of event as a version declares it, or nil if the app does not exist.
 func (s *Service) EventAt(ctx context.Context, name, event string, version uint32) (*plan.Event, error) {
 	declared, err := s.Apps.EventAt(ctx, name, event, version)
-	if err != nil && answer.Of(err).Reason == registry.UnknownApp {
+	if err != nil && answer.Of(err).Reason == answer.UnknownApp {
 		return nil, nil
 	}
 	return declared, err

@@ -10,7 +10,6 @@ import (
 
 	"google.golang.org/grpc/codes"
 
-	"github.com/granary-dev/granary/apps/registry"
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/grains/app/actor"
 	"github.com/granary-dev/granary/grains/app/document"
@@ -48,7 +47,7 @@ func (s *Service) CheckEndpoints(before, next *appv1.Spec) error {
 // post returns nil from the request's deadline on. No attempt may outlast that, because the script then undoes it.
 func (s *Service) post(ctx context.Context, o *pb.Outbound) *pb.Attempted {
 	a, err := s.loadApp(ctx, o)
-	if err != nil && answer.Of(err).Reason == registry.UnknownApp {
+	if err != nil && answer.Of(err).Reason == answer.UnknownApp {
 		return &pb.Attempted{Results: []*pb.Result{failure(o, "the app was deleted")}}
 	}
 	if err != nil {

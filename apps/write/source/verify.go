@@ -9,7 +9,6 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/granary-dev/granary/actors"
-	"github.com/granary-dev/granary/apps/registry"
 	"github.com/granary-dev/granary/apps/write/source/signature"
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/grains/app/spec"
@@ -33,7 +32,7 @@ func (s *Service) Find(ctx context.Context, app, name string) (*Source, error) {
 	}
 	a, err := s.Apps.Load(ctx, app)
 	switch {
-	case err != nil && answer.Of(err).Reason == registry.UnknownApp:
+	case err != nil && answer.Of(err).Reason == answer.UnknownApp:
 		return nil, nil
 	case err != nil:
 		return nil, unavailable()

@@ -9,12 +9,12 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/cluster/history/published"
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/cluster/routing/shardcall"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/pace"
-	"github.com/granary-dev/granary/messaging/broker"
 	"github.com/granary-dev/granary/persistence"
 	scanv1 "github.com/granary-dev/granary/proto/granary/scan/v1"
 )
@@ -34,8 +34,8 @@ type Cluster struct {
 	Now     func() time.Time
 	// RetryFor is how long a shard may be unavailable before a scan fails. The default is 10 s.
 	RetryFor time.Duration
-	// ExpiredBefore is [broker.Broker.ExpiredBefore]. It may be nil.
-	ExpiredBefore func(context.Context, broker.Source) int64
+	// ExpiredBefore returns the journal time before which messages have expired, or 0. It may be nil.
+	ExpiredBefore func(context.Context, published.Selector) int64
 }
 
 // Scan implements [Scanner].

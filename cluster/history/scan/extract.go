@@ -10,10 +10,10 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 
+	"github.com/granary-dev/granary/cluster/history/published"
 	"github.com/granary-dev/granary/grains/system/queue"
 	"github.com/granary-dev/granary/internal/entry"
 	"github.com/granary-dev/granary/internal/pbwire"
-	"github.com/granary-dev/granary/messaging/broker"
 )
 
 // outcomeOf returns 0 for a record that is no event.
@@ -70,11 +70,11 @@ func (r *Request) selects(row *Row) bool {
 		r.Keys.has(row.Key) && (len(r.Types) == 0 || r.Source == States || slices.Contains(r.Types, row.Type))
 }
 
-func (r *Request) messageSource() broker.Source {
+func (r *Request) messageSource() published.Selector {
 	if r.Topic != "" {
-		return broker.Source{Kind: queue.TopicKind, Prefix: r.Topic}
+		return published.Selector{Kind: queue.TopicKind, Prefix: r.Topic}
 	}
-	return broker.Source{Stream: r.Name}
+	return published.Selector{Stream: r.Name}
 }
 
 func (r *Request) appendMessages(rows []Row, shared Row, record *entry.Record) ([]Row, error) {
@@ -82,8 +82,8 @@ func (r *Request) appendMessages(rows []Row, shared Row, record *entry.Record) (
 	for _, m := range messages {
 		row := shared
 		row.Key, row.Type, row.Data, row.Tombstone = []byte(m.Key), m.Type, m.Data, m.Tombstone
-		if text, ok := m.Headers[broker.EventTimeHeader]; ok {
-			if t, ok := broker.ParseEventTime(text); ok {
+		if text, ok := m.Headers[published.EventTimeHeader]; ok {
+			if t, ok := published.ParseEventTime(text); ok {
 				// Sub saturates, where UnixNano would wrap around.
 				row.EventTime = min(int64(t.Sub(time.Unix(0, 0))), math.MaxInt64-1)
 			}

@@ -28,7 +28,7 @@ type Request struct {
 	Source Source
 	// Name is the kind or, for Messages, the stream or topic.
 	Name string
-	// Topic is the key prefix of a topic's grains, as in broker.Source. It is empty for a stream of kinds.
+	// Topic is the key prefix of a topic's grains, as in published.Selector. It is empty for a stream of kinds.
 	Topic string
 	// Types are full message names, former ones included. Empty means all. States ignores it.
 	Types []string

@@ -9,8 +9,8 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/system/keyring"
 	"github.com/granary-dev/granary/grains/system/queue"
-	"github.com/granary-dev/granary/internal/auth"
 	"github.com/granary-dev/granary/persistence/retention"
 	actorv1 "github.com/granary-dev/granary/proto/granary/actor/v1"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
@@ -78,7 +78,7 @@ func addsData(e actors.Event) bool {
 	case *entityv1.InstallList:
 		return m.List.GetRows() > 0
 	}
-	if kind := e.Kind.Name; kind == retention.Kind.Name || kind == auth.Kind.Name || kind == app.RegistryKind {
+	if kind := e.Kind.Name; kind == retention.Kind.Name || kind == keyring.Kind.Name || kind == app.RegistryKind {
 		return false
 	} else if !queue.IsKind(kind) {
 		return true

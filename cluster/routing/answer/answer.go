@@ -66,6 +66,8 @@ const (
 	ArchiveUnavailable   = "ARCHIVE_UNAVAILABLE"    // retry
 	SeqOutOfRange        = "SEQ_OUT_OF_RANGE"       // the grain has no such record (yet)
 	InvalidSubscription  = "INVALID_SUBSCRIPTION"   // neither a stream nor a kind, or an unknown place to begin
+	UnknownApp           = "UNKNOWN_APP"            // no app has this name
+	UnknownEvent         = "UNKNOWN_EVENT"          // the app declares no such type of event
 	UnknownStream        = "UNKNOWN_STREAM"         // no kind of this cluster publishes to it
 	InvalidType          = "INVALID_TYPE"           // not the name of a message, or too many
 	InvalidPosition      = "INVALID_POSITION"       // not of a subscription, or of one to something else

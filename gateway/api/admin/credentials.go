@@ -19,6 +19,7 @@ import (
 	"github.com/granary-dev/granary/gateway/api"
 	"github.com/granary-dev/granary/gateway/api/grain"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/grains/system/keyring"
 	"github.com/granary-dev/granary/internal/auth"
 	"github.com/granary-dev/granary/messaging/broker"
 	authv1 "github.com/granary-dev/granary/proto/granary/auth/v1"
@@ -198,9 +199,9 @@ type decodedRegistry struct {
 
 // load returns the current state, which the caller must not change. It is empty if the catalog lacks the kind.
 func (s *Credentials) load(ctx context.Context) (*authv1.Registry, error) {
-	get, state := &actors.Get{Key: auth.RegistryKey}, &authv1.Registry{}
-	if get.Kind, _ = s.All.Kind(auth.Kind.Name); get.Kind != nil {
-		shard := s.Shards.Table().Shard("", auth.Kind.Name, get.Key)
+	get, state := &actors.Get{Key: keyring.RegistryKey}, &authv1.Registry{}
+	if get.Kind, _ = s.All.Kind(keyring.Kind.Name); get.Kind != nil {
+		shard := s.Shards.Table().Shard("", keyring.Kind.Name, get.Key)
 		if err := s.Shards.Fetch(ctx, shard, &actors.Read{Get: get}); err != nil {
 			return nil, err
 		}
@@ -217,10 +218,10 @@ func (s *Credentials) load(ctx context.Context) (*authv1.Registry, error) {
 
 // apply journals an event and refreshes this node's cache.
 func (s *Credentials) apply(ctx context.Context, event, reply proto.Message) error {
-	if _, ok := s.All.Kind(auth.Kind.Name); !ok {
-		return api.AuthDisabled(api.MissingKind(auth.Kind.Name))
+	if _, ok := s.All.Kind(keyring.Kind.Name); !ok {
+		return api.AuthDisabled(api.MissingKind(keyring.Kind.Name))
 	}
-	if err := s.Ask(ctx, auth.Kind.Name+"/"+auth.RegistryKey, event, reply); err != nil {
+	if err := s.Ask(ctx, keyring.Kind.Name+"/"+keyring.RegistryKey, event, reply); err != nil {
 		return err
 	}
 	s.Guard.Refresh(ctx)

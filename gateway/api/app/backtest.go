@@ -173,9 +173,9 @@ func (b *backtestCall) choose(req *appv1.BacktestAppRequest) (err error) {
 	case len(decided) == 0:
 		return answer.Invalid(registry.InvalidApp, "source", "the file decides on no event; add decide")
 	case req.Event == "" && len(decided) > 1:
-		return answer.Invalid(registry.UnknownEvent, "event", "choose one of %s", strings.Join(decided, ", "))
+		return answer.Invalid(answer.UnknownEvent, "event", "choose one of %s", strings.Join(decided, ", "))
 	case req.Event != "" && !slices.Contains(decided, req.Event):
-		return answer.Invalid(registry.UnknownEvent, "event", "%s", spelling.Unknown("decided event", req.Event, decided))
+		return answer.Invalid(answer.UnknownEvent, "event", "%s", spelling.Unknown("decided event", req.Event, decided))
 	}
 	q.Event = q.App.Active.Event(cmp.Or(req.Event, decided[0]))
 	b.label = spec.Index(q.Event.Labels, req.Label)

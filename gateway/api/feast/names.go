@@ -61,7 +61,7 @@ func (s *Service) resolve(ctx context.Context, n naming, name string) (app, enti
 			continue
 		}
 		a, err := s.Apps.Load(ctx, listing.Name)
-		if err != nil && answer.Of(err).Reason == registry.UnknownApp { // it is being deleted
+		if err != nil && answer.Of(err).Reason == answer.UnknownApp { // it is being deleted
 			continue
 		} else if err != nil {
 			return "", "", err

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/cluster/routing/intake"
@@ -62,7 +64,7 @@ func (s *Service) getDeadLetter(
 		Grain: req.GetGrain(), Record: render.Record(s.Catalog, h, &l.Record, format), Open: l.Open, Settled: l.Settled,
 		RetriedAs: l.RetriedAs,
 	}
-	if out.SizeVT() > api.MaxPageBytes {
+	if proto.Size(out) > api.MaxPageBytes {
 		out.Record.Payload = nil // it is there as protobuf, which takes less
 	}
 	return out, nil

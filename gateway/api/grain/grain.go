@@ -150,7 +150,7 @@ func (s *Service) scriptState(ctx context.Context, key string, stored *actorv1.A
 	a, err := s.Apps.Load(ctx, appName)
 	if err == nil {
 		declared = spec.Find(a.Active.Actors, name)
-	} else if answer.Of(err).Reason != registry.UnknownApp {
+	} else if answer.Of(err).Reason != answer.UnknownApp {
 		return nil, err
 	}
 	return actorjson.Value(document.WithDefaults(stored.State, declared.GetDefaults())).GetStructValue(), nil

@@ -16,6 +16,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/granary-dev/granary/cluster/history/published"
 	"github.com/granary-dev/granary/messaging/broker"
 	"github.com/granary-dev/granary/messaging/connector/push"
 	"github.com/granary-dev/granary/messaging/connector/serde"
@@ -106,7 +107,7 @@ func addHeader(headers map[string]string, h kgo.RecordHeader) {
 // completeTime gives a message the record's timestamp, unless it has a valid time. It keeps an invalid one elsewhere.
 func completeTime(headers map[string]string, r *kgo.Record) {
 	given := headers[timeHeader]
-	if t, ok := broker.ParseEventTime(given); ok && t.UnixMicro() > 0 {
+	if t, ok := published.ParseEventTime(given); ok && t.UnixMicro() > 0 {
 		return
 	}
 	if given != "" {

@@ -6,7 +6,7 @@ package productv1
 
 import (
 	binary "encoding/binary"
-	fmt "fmt"
+	decode "github.com/granary-dev/granary/proto/internal/decode"
 	protohelpers "github.com/planetscale/vtprotobuf/protohelpers"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	io "io"
@@ -31,11 +31,6 @@ func (m *TrendChanged) MarshalVT() (dAtA []byte, err error) {
 		return nil, err
 	}
 	return dAtA[:n], nil
-}
-
-func (m *TrendChanged) MarshalToVT(dAtA []byte) (int, error) {
-	size := m.SizeVT()
-	return m.MarshalToSizedBufferVT(dAtA[:size])
 }
 
 func (m *TrendChanged) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
@@ -77,11 +72,6 @@ func (m *Trending) MarshalVT() (dAtA []byte, err error) {
 		return nil, err
 	}
 	return dAtA[:n], nil
-}
-
-func (m *Trending) MarshalToVT(dAtA []byte) (int, error) {
-	size := m.SizeVT()
-	return m.MarshalToSizedBufferVT(dAtA[:size])
 }
 
 func (m *Trending) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
@@ -154,70 +144,27 @@ func (m *Trending) SizeVT() (n int) {
 	return n
 }
 
-func (m *TrendChanged) UnmarshalVT(dAtA []byte) error {
+func (m *TrendChanged) UnmarshalVT(dAtA []byte) (err error) {
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		var wire uint64
-		for shift := uint(0); ; shift += 7 {
-			if shift >= 64 {
-				return protohelpers.ErrIntOverflow
-			}
-			if iNdEx >= l {
-				return io.ErrUnexpectedEOF
-			}
-			b := dAtA[iNdEx]
-			iNdEx++
-			wire |= uint64(b&0x7F) << shift
-			if b < 0x80 {
-				break
-			}
+		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "TrendChanged")
+		if err != nil {
+			return err
 		}
-		fieldNum := int32(wire >> 3)
-		wireType := int(wire & 0x7)
-		if wireType == 4 {
-			return fmt.Errorf("proto: TrendChanged: wiretype end group for non-group")
-		}
-		if fieldNum <= 0 {
-			return fmt.Errorf("proto: TrendChanged: illegal tag %d (wire type %d)", fieldNum, wire)
-		}
+		iNdEx = next
 		switch fieldNum {
 		case 1:
-			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Product", wireType)
-			}
-			var stringLen uint64
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return protohelpers.ErrIntOverflow
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				stringLen |= uint64(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			intStringLen := int(stringLen)
-			if intStringLen < 0 {
-				return protohelpers.ErrInvalidLength
-			}
-			postIndex := iNdEx + intStringLen
-			if postIndex < 0 {
-				return protohelpers.ErrInvalidLength
-			}
-			if postIndex > l {
-				return io.ErrUnexpectedEOF
+			var postIndex int
+			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Product"); err != nil {
+				return err
 			}
 			m.Product = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
 		case 2:
 			if wireType != 1 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Trend", wireType)
+				return decode.WrongType(wireType, "Trend")
 			}
 			var v uint64
 			if (iNdEx + 8) > l {
@@ -227,19 +174,9 @@ func (m *TrendChanged) UnmarshalVT(dAtA []byte) error {
 			iNdEx += 8
 			m.Trend = float64(math.Float64frombits(v))
 		default:
-			iNdEx = preIndex
-			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
-			if err != nil {
+			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
 			}
-			if (skippy < 0) || (iNdEx+skippy) < 0 {
-				return protohelpers.ErrInvalidLength
-			}
-			if (iNdEx + skippy) > l {
-				return io.ErrUnexpectedEOF
-			}
-			m.unknownFields = append(m.unknownFields, dAtA[iNdEx:iNdEx+skippy]...)
-			iNdEx += skippy
 		}
 	}
 
@@ -248,64 +185,21 @@ func (m *TrendChanged) UnmarshalVT(dAtA []byte) error {
 	}
 	return nil
 }
-func (m *Trending) UnmarshalVT(dAtA []byte) error {
+func (m *Trending) UnmarshalVT(dAtA []byte) (err error) {
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		var wire uint64
-		for shift := uint(0); ; shift += 7 {
-			if shift >= 64 {
-				return protohelpers.ErrIntOverflow
-			}
-			if iNdEx >= l {
-				return io.ErrUnexpectedEOF
-			}
-			b := dAtA[iNdEx]
-			iNdEx++
-			wire |= uint64(b&0x7F) << shift
-			if b < 0x80 {
-				break
-			}
+		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "Trending")
+		if err != nil {
+			return err
 		}
-		fieldNum := int32(wire >> 3)
-		wireType := int(wire & 0x7)
-		if wireType == 4 {
-			return fmt.Errorf("proto: Trending: wiretype end group for non-group")
-		}
-		if fieldNum <= 0 {
-			return fmt.Errorf("proto: Trending: illegal tag %d (wire type %d)", fieldNum, wire)
-		}
+		iNdEx = next
 		switch fieldNum {
 		case 1:
-			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Products", wireType)
-			}
-			var stringLen uint64
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return protohelpers.ErrIntOverflow
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				stringLen |= uint64(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			intStringLen := int(stringLen)
-			if intStringLen < 0 {
-				return protohelpers.ErrInvalidLength
-			}
-			postIndex := iNdEx + intStringLen
-			if postIndex < 0 {
-				return protohelpers.ErrInvalidLength
-			}
-			if postIndex > l {
-				return io.ErrUnexpectedEOF
+			var postIndex int
+			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Products"); err != nil {
+				return err
 			}
 			m.Products = append(m.Products, string(dAtA[iNdEx:postIndex]))
 			iNdEx = postIndex
@@ -320,33 +214,12 @@ func (m *Trending) UnmarshalVT(dAtA []byte) error {
 				v2 := float64(math.Float64frombits(v))
 				m.Trends = append(m.Trends, v2)
 			} else if wireType == 2 {
-				var packedLen int
-				for shift := uint(0); ; shift += 7 {
-					if shift >= 64 {
-						return protohelpers.ErrIntOverflow
-					}
-					if iNdEx >= l {
-						return io.ErrUnexpectedEOF
-					}
-					b := dAtA[iNdEx]
-					iNdEx++
-					packedLen |= int(b&0x7F) << shift
-					if b < 0x80 {
-						break
-					}
-				}
-				if packedLen < 0 {
-					return protohelpers.ErrInvalidLength
-				}
-				postIndex := iNdEx + packedLen
-				if postIndex < 0 {
-					return protohelpers.ErrInvalidLength
-				}
-				if postIndex > l {
-					return io.ErrUnexpectedEOF
+				var postIndex int
+				if iNdEx, postIndex, err = decode.Delimited(dAtA, iNdEx); err != nil {
+					return err
 				}
 				var elementCount int
-				elementCount = packedLen / 8
+				elementCount = (postIndex - iNdEx) / 8
 				if elementCount != 0 && len(m.Trends) == 0 {
 					m.Trends = make([]float64, 0, elementCount)
 				}
@@ -361,22 +234,12 @@ func (m *Trending) UnmarshalVT(dAtA []byte) error {
 					m.Trends = append(m.Trends, v2)
 				}
 			} else {
-				return fmt.Errorf("proto: wrong wireType = %d for field Trends", wireType)
+				return decode.WrongType(wireType, "Trends")
 			}
 		default:
-			iNdEx = preIndex
-			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
-			if err != nil {
+			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
 			}
-			if (skippy < 0) || (iNdEx+skippy) < 0 {
-				return protohelpers.ErrInvalidLength
-			}
-			if (iNdEx + skippy) > l {
-				return io.ErrUnexpectedEOF
-			}
-			m.unknownFields = append(m.unknownFields, dAtA[iNdEx:iNdEx+skippy]...)
-			iNdEx += skippy
 		}
 	}
 

@@ -6,7 +6,7 @@ package treesv1
 
 import (
 	binary "encoding/binary"
-	fmt "fmt"
+	decode "github.com/granary-dev/granary/proto/internal/decode"
 	protohelpers "github.com/planetscale/vtprotobuf/protohelpers"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	io "io"
@@ -31,11 +31,6 @@ func (m *Ensemble) MarshalVT() (dAtA []byte, err error) {
 		return nil, err
 	}
 	return dAtA[:n], nil
-}
-
-func (m *Ensemble) MarshalToVT(dAtA []byte) (int, error) {
-	size := m.SizeVT()
-	return m.MarshalToSizedBufferVT(dAtA[:size])
 }
 
 func (m *Ensemble) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
@@ -206,11 +201,6 @@ func (m *Input) MarshalVT() (dAtA []byte, err error) {
 	return dAtA[:n], nil
 }
 
-func (m *Input) MarshalToVT(dAtA []byte) (int, error) {
-	size := m.SizeVT()
-	return m.MarshalToSizedBufferVT(dAtA[:size])
-}
-
 func (m *Input) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m == nil {
 		return 0, nil
@@ -365,63 +355,21 @@ func (m *Input) SizeVT() (n int) {
 	return n
 }
 
-func (m *Ensemble) UnmarshalVT(dAtA []byte) error {
+func (m *Ensemble) UnmarshalVT(dAtA []byte) (err error) {
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		var wire uint64
-		for shift := uint(0); ; shift += 7 {
-			if shift >= 64 {
-				return protohelpers.ErrIntOverflow
-			}
-			if iNdEx >= l {
-				return io.ErrUnexpectedEOF
-			}
-			b := dAtA[iNdEx]
-			iNdEx++
-			wire |= uint64(b&0x7F) << shift
-			if b < 0x80 {
-				break
-			}
+		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "Ensemble")
+		if err != nil {
+			return err
 		}
-		fieldNum := int32(wire >> 3)
-		wireType := int(wire & 0x7)
-		if wireType == 4 {
-			return fmt.Errorf("proto: Ensemble: wiretype end group for non-group")
-		}
-		if fieldNum <= 0 {
-			return fmt.Errorf("proto: Ensemble: illegal tag %d (wire type %d)", fieldNum, wire)
-		}
+		iNdEx = next
 		switch fieldNum {
 		case 1:
-			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Inputs", wireType)
-			}
-			var msglen int
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return protohelpers.ErrIntOverflow
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				msglen |= int(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			if msglen < 0 {
-				return protohelpers.ErrInvalidLength
-			}
-			postIndex := iNdEx + msglen
-			if postIndex < 0 {
-				return protohelpers.ErrInvalidLength
-			}
-			if postIndex > l {
-				return io.ErrUnexpectedEOF
+			var postIndex int
+			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Inputs"); err != nil {
+				return err
 			}
 			m.Inputs = append(m.Inputs, &Input{})
 			if err := m.Inputs[len(m.Inputs)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
@@ -429,27 +377,14 @@ func (m *Ensemble) UnmarshalVT(dAtA []byte) error {
 			}
 			iNdEx = postIndex
 		case 2:
-			if wireType != 0 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Transform", wireType)
+			var varint uint64
+			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Transform"); err != nil {
+				return err
 			}
-			m.Transform = 0
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return protohelpers.ErrIntOverflow
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				m.Transform |= Transform(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
+			m.Transform = Transform(varint)
 		case 3:
 			if wireType != 1 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Bias", wireType)
+				return decode.WrongType(wireType, "Bias")
 			}
 			var v uint64
 			if (iNdEx + 8) > l {
@@ -461,46 +396,16 @@ func (m *Ensemble) UnmarshalVT(dAtA []byte) error {
 		case 4:
 			if wireType == 0 {
 				var v uint32
-				for shift := uint(0); ; shift += 7 {
-					if shift >= 64 {
-						return protohelpers.ErrIntOverflow
-					}
-					if iNdEx >= l {
-						return io.ErrUnexpectedEOF
-					}
-					b := dAtA[iNdEx]
-					iNdEx++
-					v |= uint32(b&0x7F) << shift
-					if b < 0x80 {
-						break
-					}
+				var varint uint64
+				if varint, iNdEx, err = decode.Varint(dAtA, iNdEx); err != nil {
+					return err
 				}
+				v = uint32(varint)
 				m.Roots = append(m.Roots, v)
 			} else if wireType == 2 {
-				var packedLen int
-				for shift := uint(0); ; shift += 7 {
-					if shift >= 64 {
-						return protohelpers.ErrIntOverflow
-					}
-					if iNdEx >= l {
-						return io.ErrUnexpectedEOF
-					}
-					b := dAtA[iNdEx]
-					iNdEx++
-					packedLen |= int(b&0x7F) << shift
-					if b < 0x80 {
-						break
-					}
-				}
-				if packedLen < 0 {
-					return protohelpers.ErrInvalidLength
-				}
-				postIndex := iNdEx + packedLen
-				if postIndex < 0 {
-					return protohelpers.ErrInvalidLength
-				}
-				if postIndex > l {
-					return io.ErrUnexpectedEOF
+				var postIndex int
+				if iNdEx, postIndex, err = decode.Delimited(dAtA, iNdEx); err != nil {
+					return err
 				}
 				var elementCount int
 				var count int
@@ -515,68 +420,29 @@ func (m *Ensemble) UnmarshalVT(dAtA []byte) error {
 				}
 				for iNdEx < postIndex {
 					var v uint32
-					for shift := uint(0); ; shift += 7 {
-						if shift >= 64 {
-							return protohelpers.ErrIntOverflow
-						}
-						if iNdEx >= l {
-							return io.ErrUnexpectedEOF
-						}
-						b := dAtA[iNdEx]
-						iNdEx++
-						v |= uint32(b&0x7F) << shift
-						if b < 0x80 {
-							break
-						}
+					var varint uint64
+					if varint, iNdEx, err = decode.Varint(dAtA, iNdEx); err != nil {
+						return err
 					}
+					v = uint32(varint)
 					m.Roots = append(m.Roots, v)
 				}
 			} else {
-				return fmt.Errorf("proto: wrong wireType = %d for field Roots", wireType)
+				return decode.WrongType(wireType, "Roots")
 			}
 		case 5:
 			if wireType == 0 {
 				var v uint32
-				for shift := uint(0); ; shift += 7 {
-					if shift >= 64 {
-						return protohelpers.ErrIntOverflow
-					}
-					if iNdEx >= l {
-						return io.ErrUnexpectedEOF
-					}
-					b := dAtA[iNdEx]
-					iNdEx++
-					v |= uint32(b&0x7F) << shift
-					if b < 0x80 {
-						break
-					}
+				var varint uint64
+				if varint, iNdEx, err = decode.Varint(dAtA, iNdEx); err != nil {
+					return err
 				}
+				v = uint32(varint)
 				m.Children = append(m.Children, v)
 			} else if wireType == 2 {
-				var packedLen int
-				for shift := uint(0); ; shift += 7 {
-					if shift >= 64 {
-						return protohelpers.ErrIntOverflow
-					}
-					if iNdEx >= l {
-						return io.ErrUnexpectedEOF
-					}
-					b := dAtA[iNdEx]
-					iNdEx++
-					packedLen |= int(b&0x7F) << shift
-					if b < 0x80 {
-						break
-					}
-				}
-				if packedLen < 0 {
-					return protohelpers.ErrInvalidLength
-				}
-				postIndex := iNdEx + packedLen
-				if postIndex < 0 {
-					return protohelpers.ErrInvalidLength
-				}
-				if postIndex > l {
-					return io.ErrUnexpectedEOF
+				var postIndex int
+				if iNdEx, postIndex, err = decode.Delimited(dAtA, iNdEx); err != nil {
+					return err
 				}
 				var elementCount int
 				var count int
@@ -591,68 +457,29 @@ func (m *Ensemble) UnmarshalVT(dAtA []byte) error {
 				}
 				for iNdEx < postIndex {
 					var v uint32
-					for shift := uint(0); ; shift += 7 {
-						if shift >= 64 {
-							return protohelpers.ErrIntOverflow
-						}
-						if iNdEx >= l {
-							return io.ErrUnexpectedEOF
-						}
-						b := dAtA[iNdEx]
-						iNdEx++
-						v |= uint32(b&0x7F) << shift
-						if b < 0x80 {
-							break
-						}
+					var varint uint64
+					if varint, iNdEx, err = decode.Varint(dAtA, iNdEx); err != nil {
+						return err
 					}
+					v = uint32(varint)
 					m.Children = append(m.Children, v)
 				}
 			} else {
-				return fmt.Errorf("proto: wrong wireType = %d for field Children", wireType)
+				return decode.WrongType(wireType, "Children")
 			}
 		case 6:
 			if wireType == 0 {
 				var v uint32
-				for shift := uint(0); ; shift += 7 {
-					if shift >= 64 {
-						return protohelpers.ErrIntOverflow
-					}
-					if iNdEx >= l {
-						return io.ErrUnexpectedEOF
-					}
-					b := dAtA[iNdEx]
-					iNdEx++
-					v |= uint32(b&0x7F) << shift
-					if b < 0x80 {
-						break
-					}
+				var varint uint64
+				if varint, iNdEx, err = decode.Varint(dAtA, iNdEx); err != nil {
+					return err
 				}
+				v = uint32(varint)
 				m.Tested = append(m.Tested, v)
 			} else if wireType == 2 {
-				var packedLen int
-				for shift := uint(0); ; shift += 7 {
-					if shift >= 64 {
-						return protohelpers.ErrIntOverflow
-					}
-					if iNdEx >= l {
-						return io.ErrUnexpectedEOF
-					}
-					b := dAtA[iNdEx]
-					iNdEx++
-					packedLen |= int(b&0x7F) << shift
-					if b < 0x80 {
-						break
-					}
-				}
-				if packedLen < 0 {
-					return protohelpers.ErrInvalidLength
-				}
-				postIndex := iNdEx + packedLen
-				if postIndex < 0 {
-					return protohelpers.ErrInvalidLength
-				}
-				if postIndex > l {
-					return io.ErrUnexpectedEOF
+				var postIndex int
+				if iNdEx, postIndex, err = decode.Delimited(dAtA, iNdEx); err != nil {
+					return err
 				}
 				var elementCount int
 				var count int
@@ -667,24 +494,15 @@ func (m *Ensemble) UnmarshalVT(dAtA []byte) error {
 				}
 				for iNdEx < postIndex {
 					var v uint32
-					for shift := uint(0); ; shift += 7 {
-						if shift >= 64 {
-							return protohelpers.ErrIntOverflow
-						}
-						if iNdEx >= l {
-							return io.ErrUnexpectedEOF
-						}
-						b := dAtA[iNdEx]
-						iNdEx++
-						v |= uint32(b&0x7F) << shift
-						if b < 0x80 {
-							break
-						}
+					var varint uint64
+					if varint, iNdEx, err = decode.Varint(dAtA, iNdEx); err != nil {
+						return err
 					}
+					v = uint32(varint)
 					m.Tested = append(m.Tested, v)
 				}
 			} else {
-				return fmt.Errorf("proto: wrong wireType = %d for field Tested", wireType)
+				return decode.WrongType(wireType, "Tested")
 			}
 		case 7:
 			if wireType == 1 {
@@ -697,33 +515,12 @@ func (m *Ensemble) UnmarshalVT(dAtA []byte) error {
 				v2 := float64(math.Float64frombits(v))
 				m.Thresholds = append(m.Thresholds, v2)
 			} else if wireType == 2 {
-				var packedLen int
-				for shift := uint(0); ; shift += 7 {
-					if shift >= 64 {
-						return protohelpers.ErrIntOverflow
-					}
-					if iNdEx >= l {
-						return io.ErrUnexpectedEOF
-					}
-					b := dAtA[iNdEx]
-					iNdEx++
-					packedLen |= int(b&0x7F) << shift
-					if b < 0x80 {
-						break
-					}
-				}
-				if packedLen < 0 {
-					return protohelpers.ErrInvalidLength
-				}
-				postIndex := iNdEx + packedLen
-				if postIndex < 0 {
-					return protohelpers.ErrInvalidLength
-				}
-				if postIndex > l {
-					return io.ErrUnexpectedEOF
+				var postIndex int
+				if iNdEx, postIndex, err = decode.Delimited(dAtA, iNdEx); err != nil {
+					return err
 				}
 				var elementCount int
-				elementCount = packedLen / 8
+				elementCount = (postIndex - iNdEx) / 8
 				if elementCount != 0 && len(m.Thresholds) == 0 {
 					m.Thresholds = make([]float64, 0, elementCount)
 				}
@@ -738,7 +535,7 @@ func (m *Ensemble) UnmarshalVT(dAtA []byte) error {
 					m.Thresholds = append(m.Thresholds, v2)
 				}
 			} else {
-				return fmt.Errorf("proto: wrong wireType = %d for field Thresholds", wireType)
+				return decode.WrongType(wireType, "Thresholds")
 			}
 		case 8:
 			if wireType == 1 {
@@ -751,33 +548,12 @@ func (m *Ensemble) UnmarshalVT(dAtA []byte) error {
 				v2 := float64(math.Float64frombits(v))
 				m.Values = append(m.Values, v2)
 			} else if wireType == 2 {
-				var packedLen int
-				for shift := uint(0); ; shift += 7 {
-					if shift >= 64 {
-						return protohelpers.ErrIntOverflow
-					}
-					if iNdEx >= l {
-						return io.ErrUnexpectedEOF
-					}
-					b := dAtA[iNdEx]
-					iNdEx++
-					packedLen |= int(b&0x7F) << shift
-					if b < 0x80 {
-						break
-					}
-				}
-				if packedLen < 0 {
-					return protohelpers.ErrInvalidLength
-				}
-				postIndex := iNdEx + packedLen
-				if postIndex < 0 {
-					return protohelpers.ErrInvalidLength
-				}
-				if postIndex > l {
-					return io.ErrUnexpectedEOF
+				var postIndex int
+				if iNdEx, postIndex, err = decode.Delimited(dAtA, iNdEx); err != nil {
+					return err
 				}
 				var elementCount int
-				elementCount = packedLen / 8
+				elementCount = (postIndex - iNdEx) / 8
 				if elementCount != 0 && len(m.Values) == 0 {
 					m.Values = make([]float64, 0, elementCount)
 				}
@@ -792,36 +568,12 @@ func (m *Ensemble) UnmarshalVT(dAtA []byte) error {
 					m.Values = append(m.Values, v2)
 				}
 			} else {
-				return fmt.Errorf("proto: wrong wireType = %d for field Values", wireType)
+				return decode.WrongType(wireType, "Values")
 			}
 		case 9:
-			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Flags", wireType)
-			}
-			var byteLen int
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return protohelpers.ErrIntOverflow
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				byteLen |= int(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			if byteLen < 0 {
-				return protohelpers.ErrInvalidLength
-			}
-			postIndex := iNdEx + byteLen
-			if postIndex < 0 {
-				return protohelpers.ErrInvalidLength
-			}
-			if postIndex > l {
-				return io.ErrUnexpectedEOF
+			var postIndex int
+			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Flags"); err != nil {
+				return err
 			}
 			m.Flags = append(m.Flags[:0], dAtA[iNdEx:postIndex]...)
 			if m.Flags == nil {
@@ -829,68 +581,26 @@ func (m *Ensemble) UnmarshalVT(dAtA []byte) error {
 			}
 			iNdEx = postIndex
 		case 10:
-			if wireType != 0 {
-				return fmt.Errorf("proto: wrong wireType = %d for field SinglePrecision", wireType)
-			}
 			var v int
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return protohelpers.ErrIntOverflow
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				v |= int(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
+			var varint uint64
+			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "SinglePrecision"); err != nil {
+				return err
 			}
+			v = int(varint)
 			m.SinglePrecision = bool(v != 0)
 		case 11:
 			if wireType == 0 {
 				var v uint32
-				for shift := uint(0); ; shift += 7 {
-					if shift >= 64 {
-						return protohelpers.ErrIntOverflow
-					}
-					if iNdEx >= l {
-						return io.ErrUnexpectedEOF
-					}
-					b := dAtA[iNdEx]
-					iNdEx++
-					v |= uint32(b&0x7F) << shift
-					if b < 0x80 {
-						break
-					}
+				var varint uint64
+				if varint, iNdEx, err = decode.Varint(dAtA, iNdEx); err != nil {
+					return err
 				}
+				v = uint32(varint)
 				m.CategorySets = append(m.CategorySets, v)
 			} else if wireType == 2 {
-				var packedLen int
-				for shift := uint(0); ; shift += 7 {
-					if shift >= 64 {
-						return protohelpers.ErrIntOverflow
-					}
-					if iNdEx >= l {
-						return io.ErrUnexpectedEOF
-					}
-					b := dAtA[iNdEx]
-					iNdEx++
-					packedLen |= int(b&0x7F) << shift
-					if b < 0x80 {
-						break
-					}
-				}
-				if packedLen < 0 {
-					return protohelpers.ErrInvalidLength
-				}
-				postIndex := iNdEx + packedLen
-				if postIndex < 0 {
-					return protohelpers.ErrInvalidLength
-				}
-				if postIndex > l {
-					return io.ErrUnexpectedEOF
+				var postIndex int
+				if iNdEx, postIndex, err = decode.Delimited(dAtA, iNdEx); err != nil {
+					return err
 				}
 				var elementCount int
 				var count int
@@ -905,39 +615,20 @@ func (m *Ensemble) UnmarshalVT(dAtA []byte) error {
 				}
 				for iNdEx < postIndex {
 					var v uint32
-					for shift := uint(0); ; shift += 7 {
-						if shift >= 64 {
-							return protohelpers.ErrIntOverflow
-						}
-						if iNdEx >= l {
-							return io.ErrUnexpectedEOF
-						}
-						b := dAtA[iNdEx]
-						iNdEx++
-						v |= uint32(b&0x7F) << shift
-						if b < 0x80 {
-							break
-						}
+					var varint uint64
+					if varint, iNdEx, err = decode.Varint(dAtA, iNdEx); err != nil {
+						return err
 					}
+					v = uint32(varint)
 					m.CategorySets = append(m.CategorySets, v)
 				}
 			} else {
-				return fmt.Errorf("proto: wrong wireType = %d for field CategorySets", wireType)
+				return decode.WrongType(wireType, "CategorySets")
 			}
 		default:
-			iNdEx = preIndex
-			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
-			if err != nil {
+			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
 			}
-			if (skippy < 0) || (iNdEx+skippy) < 0 {
-				return protohelpers.ErrInvalidLength
-			}
-			if (iNdEx + skippy) > l {
-				return io.ErrUnexpectedEOF
-			}
-			m.unknownFields = append(m.unknownFields, dAtA[iNdEx:iNdEx+skippy]...)
-			iNdEx += skippy
 		}
 	}
 
@@ -946,96 +637,28 @@ func (m *Ensemble) UnmarshalVT(dAtA []byte) error {
 	}
 	return nil
 }
-func (m *Input) UnmarshalVT(dAtA []byte) error {
+func (m *Input) UnmarshalVT(dAtA []byte) (err error) {
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		var wire uint64
-		for shift := uint(0); ; shift += 7 {
-			if shift >= 64 {
-				return protohelpers.ErrIntOverflow
-			}
-			if iNdEx >= l {
-				return io.ErrUnexpectedEOF
-			}
-			b := dAtA[iNdEx]
-			iNdEx++
-			wire |= uint64(b&0x7F) << shift
-			if b < 0x80 {
-				break
-			}
+		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "Input")
+		if err != nil {
+			return err
 		}
-		fieldNum := int32(wire >> 3)
-		wireType := int(wire & 0x7)
-		if wireType == 4 {
-			return fmt.Errorf("proto: Input: wiretype end group for non-group")
-		}
-		if fieldNum <= 0 {
-			return fmt.Errorf("proto: Input: illegal tag %d (wire type %d)", fieldNum, wire)
-		}
+		iNdEx = next
 		switch fieldNum {
 		case 1:
-			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Name", wireType)
-			}
-			var stringLen uint64
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return protohelpers.ErrIntOverflow
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				stringLen |= uint64(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			intStringLen := int(stringLen)
-			if intStringLen < 0 {
-				return protohelpers.ErrInvalidLength
-			}
-			postIndex := iNdEx + intStringLen
-			if postIndex < 0 {
-				return protohelpers.ErrInvalidLength
-			}
-			if postIndex > l {
-				return io.ErrUnexpectedEOF
+			var postIndex int
+			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+				return err
 			}
 			m.Name = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
 		case 2:
-			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Categories", wireType)
-			}
-			var stringLen uint64
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return protohelpers.ErrIntOverflow
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				stringLen |= uint64(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			intStringLen := int(stringLen)
-			if intStringLen < 0 {
-				return protohelpers.ErrInvalidLength
-			}
-			postIndex := iNdEx + intStringLen
-			if postIndex < 0 {
-				return protohelpers.ErrInvalidLength
-			}
-			if postIndex > l {
-				return io.ErrUnexpectedEOF
+			var postIndex int
+			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Categories"); err != nil {
+				return err
 			}
 			m.Categories = append(m.Categories, string(dAtA[iNdEx:postIndex]))
 			iNdEx = postIndex
@@ -1050,33 +673,12 @@ func (m *Input) UnmarshalVT(dAtA []byte) error {
 				v2 := float64(math.Float64frombits(v))
 				m.Numbers = append(m.Numbers, v2)
 			} else if wireType == 2 {
-				var packedLen int
-				for shift := uint(0); ; shift += 7 {
-					if shift >= 64 {
-						return protohelpers.ErrIntOverflow
-					}
-					if iNdEx >= l {
-						return io.ErrUnexpectedEOF
-					}
-					b := dAtA[iNdEx]
-					iNdEx++
-					packedLen |= int(b&0x7F) << shift
-					if b < 0x80 {
-						break
-					}
-				}
-				if packedLen < 0 {
-					return protohelpers.ErrInvalidLength
-				}
-				postIndex := iNdEx + packedLen
-				if postIndex < 0 {
-					return protohelpers.ErrInvalidLength
-				}
-				if postIndex > l {
-					return io.ErrUnexpectedEOF
+				var postIndex int
+				if iNdEx, postIndex, err = decode.Delimited(dAtA, iNdEx); err != nil {
+					return err
 				}
 				var elementCount int
-				elementCount = packedLen / 8
+				elementCount = (postIndex - iNdEx) / 8
 				if elementCount != 0 && len(m.Numbers) == 0 {
 					m.Numbers = make([]float64, 0, elementCount)
 				}
@@ -1091,51 +693,21 @@ func (m *Input) UnmarshalVT(dAtA []byte) error {
 					m.Numbers = append(m.Numbers, v2)
 				}
 			} else {
-				return fmt.Errorf("proto: wrong wireType = %d for field Numbers", wireType)
+				return decode.WrongType(wireType, "Numbers")
 			}
 		case 4:
 			if wireType == 0 {
 				var v uint32
-				for shift := uint(0); ; shift += 7 {
-					if shift >= 64 {
-						return protohelpers.ErrIntOverflow
-					}
-					if iNdEx >= l {
-						return io.ErrUnexpectedEOF
-					}
-					b := dAtA[iNdEx]
-					iNdEx++
-					v |= uint32(b&0x7F) << shift
-					if b < 0x80 {
-						break
-					}
+				var varint uint64
+				if varint, iNdEx, err = decode.Varint(dAtA, iNdEx); err != nil {
+					return err
 				}
+				v = uint32(varint)
 				m.Codes = append(m.Codes, v)
 			} else if wireType == 2 {
-				var packedLen int
-				for shift := uint(0); ; shift += 7 {
-					if shift >= 64 {
-						return protohelpers.ErrIntOverflow
-					}
-					if iNdEx >= l {
-						return io.ErrUnexpectedEOF
-					}
-					b := dAtA[iNdEx]
-					iNdEx++
-					packedLen |= int(b&0x7F) << shift
-					if b < 0x80 {
-						break
-					}
-				}
-				if packedLen < 0 {
-					return protohelpers.ErrInvalidLength
-				}
-				postIndex := iNdEx + packedLen
-				if postIndex < 0 {
-					return protohelpers.ErrInvalidLength
-				}
-				if postIndex > l {
-					return io.ErrUnexpectedEOF
+				var postIndex int
+				if iNdEx, postIndex, err = decode.Delimited(dAtA, iNdEx); err != nil {
+					return err
 				}
 				var elementCount int
 				var count int
@@ -1150,39 +722,20 @@ func (m *Input) UnmarshalVT(dAtA []byte) error {
 				}
 				for iNdEx < postIndex {
 					var v uint32
-					for shift := uint(0); ; shift += 7 {
-						if shift >= 64 {
-							return protohelpers.ErrIntOverflow
-						}
-						if iNdEx >= l {
-							return io.ErrUnexpectedEOF
-						}
-						b := dAtA[iNdEx]
-						iNdEx++
-						v |= uint32(b&0x7F) << shift
-						if b < 0x80 {
-							break
-						}
+					var varint uint64
+					if varint, iNdEx, err = decode.Varint(dAtA, iNdEx); err != nil {
+						return err
 					}
+					v = uint32(varint)
 					m.Codes = append(m.Codes, v)
 				}
 			} else {
-				return fmt.Errorf("proto: wrong wireType = %d for field Codes", wireType)
+				return decode.WrongType(wireType, "Codes")
 			}
 		default:
-			iNdEx = preIndex
-			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
-			if err != nil {
+			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
 			}
-			if (skippy < 0) || (iNdEx+skippy) < 0 {
-				return protohelpers.ErrInvalidLength
-			}
-			if (iNdEx + skippy) > l {
-				return io.ErrUnexpectedEOF
-			}
-			m.unknownFields = append(m.unknownFields, dAtA[iNdEx:iNdEx+skippy]...)
-			iNdEx += skippy
 		}
 	}
 

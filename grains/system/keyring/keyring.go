@@ -1,4 +1,5 @@
-package auth
+// Package keyring is the kind that stores the API keys and revoked certificates of a cluster.
+package keyring
 
 import (
 	"slices"

@@ -1,10 +1,14 @@
 //go:build ignore
 
-// Codecs is a protoc plugin that runs vtprotobuf's generator. Outside the hot files it makes UnmarshalVTUnsafe a
-// wrapper of UnmarshalVT, because a second decoder is over a third of the code to compile.
+// Codecs is a protoc plugin that runs vtprotobuf's generator, and keeps its output small. It skips the cold files.
+// Outside the hot files it makes UnmarshalVTUnsafe a wrapper of UnmarshalVT, because a second decoder is over a third
+// of the code to compile. Then shareSteps replaces what every decoder repeats.
 package main
 
 import (
+	"io"
+	"log"
+	"os"
 	"path"
 	"slices"
 	"strings"
@@ -14,6 +18,8 @@ import (
 	_ "github.com/planetscale/vtprotobuf/features/unmarshal"
 	"github.com/planetscale/vtprotobuf/generator"
 	"google.golang.org/protobuf/compiler/protogen"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/pluginpb"
 )
 
 // hotFiles have messages that are decoded without copying for each event, call or scanned record.
@@ -23,8 +29,14 @@ var hotFiles = strings.Fields(`
 	merchant/v1/merchant messaging/v1/topic peer/v1/peer product/v1/product remote/v1/request scan/v1/copy
 	scan/v1/scan v1/event v1/multiplex v1/stream`)
 
-func isHot(file *protogen.File) bool {
-	return slices.ContainsFunc(hotFiles, func(name string) bool {
+// coldFiles have only requests and responses that are rare and small. A message that a kind stores does not belong
+// here: digests depend on its bytes, and the two encoders differ on -0 and on invalid UTF-8.
+var coldFiles = strings.Fields(`
+	app/v1/explain app/v1/models app/v1/retraction app/v1/revenue app/v1/stats sql/v1/sync sql/v1/view
+	v1/cluster v1/deadletter v1/kind v1/repair v1/storage v1/tuning`)
+
+func isAmong(names []string, file *protogen.File) bool {
+	return slices.ContainsFunc(names, func(name string) bool {
 		return file.Desc.Path() == path.Join("granary", name+".proto")
 	})
 }
@@ -50,8 +62,11 @@ func generate(plugin *protogen.Plugin) error {
 	// A generator notes the packages of all files when it is created, and writes only those that are left when it runs.
 	all := plugin.Files
 	for _, file := range all {
+		if isAmong(coldFiles, file) {
+			continue
+		}
 		features := []string{"marshal", "size", "unmarshal", "wrappers"}
-		if isHot(file) {
+		if isAmong(hotFiles, file) {
 			features = []string{"marshal", "size", "unmarshal", "unmarshal_unsafe"}
 		}
 		g, err := generator.NewGenerator(plugin, features, &generator.Config{})
@@ -65,9 +80,42 @@ func generate(plugin *protogen.Plugin) error {
 	return nil
 }
 
+// run is [protogen.Options.Run], except that it rewrites the generated files.
+func run() error {
+	input, err := io.ReadAll(os.Stdin)
+	if err != nil {
+		return err
+	}
+	request := &pluginpb.CodeGeneratorRequest{}
+	if err := proto.Unmarshal(input, request); err != nil {
+		return err
+	}
+	plugin, err := protogen.Options{}.New(request)
+	if err != nil {
+		return err
+	}
+	if err := generate(plugin); err != nil {
+		return err
+	}
+	response := plugin.Response()
+	for _, file := range response.File {
+		if *file.Content, err = shareSteps(file.GetContent()); err != nil {
+			return err
+		}
+	}
+	output, err := proto.Marshal(response)
+	if err != nil {
+		return err
+	}
+	_, err = os.Stdout.Write(output)
+	return err
+}
+
 func main() {
 	generator.RegisterFeature("wrappers", func(f *generator.GeneratedFile) generator.FeatureGenerator {
 		return wrappers{f}
 	})
-	protogen.Options{}.Run(generate)
+	if err := run(); err != nil {
+		log.Fatal(err)
+	}
 }
