@@ -12,7 +12,6 @@ import (
 	"sync/atomic"
 
 	"google.golang.org/grpc/codes"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/cluster/history/scan"
 	"github.com/granary-dev/granary/cluster/routing/answer"
@@ -54,7 +53,7 @@ type Service struct {
 // Create implements ViewService.CreateView.
 func (s *Service) Create(ctx context.Context, req *sqlv1.CreateViewRequest, allow Allow,
 ) (*sqlv1.CreateViewResponse, error) {
-	if proto.Size(req.Query) > maxQueryBytes {
+	if req.Query.SizeVT() > maxQueryBytes {
 		return nil, invalid("sql", "a view's statement and parameters may have at most %d bytes", maxQueryBytes)
 	}
 	d := &viewv1.Definition{Name: req.View}

@@ -29,11 +29,11 @@ var hotFiles = strings.Fields(`
 	merchant/v1/merchant messaging/v1/topic peer/v1/peer product/v1/product remote/v1/request scan/v1/copy
 	scan/v1/scan v1/event v1/multiplex v1/stream`)
 
-// coldFiles have only requests and responses that are rare and small. A message that a kind stores does not belong
-// here: digests depend on its bytes, and the two encoders differ on -0 and on invalid UTF-8.
+// coldFiles have only requests and responses that are rare and small, and that no other file's codecs contain. A
+// message that a kind stores does not belong here: digests depend on its bytes, and the two encoders differ on -0
+// and on invalid UTF-8.
 var coldFiles = strings.Fields(`
-	app/v1/explain app/v1/models app/v1/retraction app/v1/revenue app/v1/stats sql/v1/sync sql/v1/view
-	v1/cluster v1/deadletter v1/kind v1/repair v1/storage v1/tuning`)
+	app/v1/retraction app/v1/revenue sql/v1/sync v1/deadletter v1/kind v1/repair`)
 
 func isAmong(names []string, file *protogen.File) bool {
 	return slices.ContainsFunc(names, func(name string) bool {

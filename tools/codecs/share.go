@@ -39,6 +39,18 @@ var rewrites = []struct{ pattern, replacement string }{
 		"$2\n${3}DelimitedField(dAtA, iNdEx, $1"},
 	{`if wireType != 0 { return decode.WrongType\((.*)\) } (?:m.\w+ = 0 )?((?:var v \S+ )?var varint uint64) ` +
 		`(if .*)Varint\(dAtA, iNdEx`, "$2\n${3}VarintField(dAtA, iNdEx, $1"},
+	// The most common fields take one call.
+	{`var varint uint64 if varint, iNdEx, err = decode.VarintField(.*) return err } (m.\w+) = (\w+)\(varint\)`,
+		"if $2, iNdEx, err = decode.Int[$3]$1\nreturn err\n}"},
+	{`var postIndex int if iNdEx, postIndex, err = decode.DelimitedField(.*) return err } ` +
+		`(m.\w+) = string\(dAtA\[iNdEx:postIndex\]\) iNdEx = postIndex`,
+		"if $2, iNdEx, err = decode.String$1\nreturn err\n}"},
+	{`var postIndex int if iNdEx, postIndex, err = decode.DelimitedField(.*) return err } var stringValue string ` +
+		`if .* { stringValue = .* } (m.\w+) = stringValue iNdEx = postIndex`,
+		"if $2, iNdEx, err = decode.AliasedString$1\nreturn err\n}"},
+	{`(if m.\w+ { i--) if m.\w+ { (dAtA\[i\] = 1) } else { dAtA\[i\] = 0 }`, "$1\n$2"},
+	// A message without fields has no use for the wire type, and nothing calls MarshalToVT.
+	{`wireType(, next, err := .* if err != nil { return err } iNdEx = next switch fieldNum { default:)`, "_$1"},
 	{`func \(m \*\w+\) MarshalToVT\(.* { size := m.SizeVT\(\) return .* }`, ""},
 	{`fmt "fmt"`, decodeImport},
 }
@@ -52,6 +64,9 @@ func shareSteps(source string) (string, error) {
 	}
 	if strings.Contains(source, "shift += 7") {
 		return "", errors.New("vtprotobuf writes a varint loop that tools/codecs/share.go does not know")
+	}
+	if !strings.Contains(source, "unsafe.") {
+		source = strings.Replace(source, `unsafe "unsafe"`, "", 1)
 	}
 	formatted, err := format.Source([]byte(source))
 	return string(formatted), err

@@ -4,8 +4,6 @@ import (
 	"context"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/granary-dev/granary/apps/registry"
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/grains/app"
@@ -20,7 +18,7 @@ const (
 
 // ReportFeed is CatalogService.ReportFeed.
 func (s Catalogs) ReportFeed(ctx context.Context, req *appv1.ReportFeedRequest) (*appv1.ReportFeedResponse, error) {
-	if size := proto.Size(req.Feed); size == 0 || size > maxFeedBytes {
+	if size := req.Feed.SizeVT(); size == 0 || size > maxFeedBytes {
 		return nil, answer.Invalid(registry.InvalidEvent, "feed", "has %d bytes; give 1 to %d", size, maxFeedBytes)
 	}
 	a, err := s.Apps.LoadFresh(ctx, req.App)

@@ -903,7 +903,7 @@ func (m *WhoAmIRequest) UnmarshalVT(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "WhoAmIRequest")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "WhoAmIRequest")
 		if err != nil {
 			return err
 		}
@@ -933,19 +933,13 @@ func (m *WhoAmIResponse) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Principal"); err != nil {
+			if m.Principal, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Principal"); err != nil {
 				return err
 			}
-			m.Principal = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Credential"); err != nil {
+			if m.Credential, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Credential"); err != nil {
 				return err
 			}
-			m.Credential = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Roles"); err != nil {
@@ -966,12 +960,9 @@ func (m *WhoAmIResponse) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 5:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "DisplayName"); err != nil {
+			if m.DisplayName, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "DisplayName"); err != nil {
 				return err
 			}
-			m.DisplayName = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -996,19 +987,13 @@ func (m *ApiKey) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Id"); err != nil {
+			if m.Id, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Id"); err != nil {
 				return err
 			}
-			m.Id = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Roles"); err != nil {
@@ -1017,11 +1002,9 @@ func (m *ApiKey) UnmarshalVT(dAtA []byte) (err error) {
 			m.Roles = append(m.Roles, string(dAtA[iNdEx:postIndex]))
 			iNdEx = postIndex
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "RateLimit"); err != nil {
+			if m.RateLimit, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "RateLimit"); err != nil {
 				return err
 			}
-			m.RateLimit = uint32(varint)
 		case 5:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "CreateTime"); err != nil {
@@ -1035,12 +1018,9 @@ func (m *ApiKey) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 6:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Creator"); err != nil {
+			if m.Creator, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Creator"); err != nil {
 				return err
 			}
-			m.Creator = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 7:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "ExpireTime"); err != nil {
@@ -1089,12 +1069,9 @@ func (m *CreateKeyRequest) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Roles"); err != nil {
@@ -1115,11 +1092,9 @@ func (m *CreateKeyRequest) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "RateLimit"); err != nil {
+			if m.RateLimit, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "RateLimit"); err != nil {
 				return err
 			}
-			m.RateLimit = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1156,12 +1131,9 @@ func (m *CreateKeyResponse) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Token"); err != nil {
+			if m.Token, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Token"); err != nil {
 				return err
 			}
-			m.Token = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1179,7 +1151,7 @@ func (m *ListKeysRequest) UnmarshalVT(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "ListKeysRequest")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "ListKeysRequest")
 		if err != nil {
 			return err
 		}
@@ -1242,12 +1214,9 @@ func (m *RevokeKeyRequest) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Id"); err != nil {
+			if m.Id, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Id"); err != nil {
 				return err
 			}
-			m.Id = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1307,12 +1276,9 @@ func (m *RevokedCertificate) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Fingerprint"); err != nil {
+			if m.Fingerprint, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Fingerprint"); err != nil {
 				return err
 			}
-			m.Fingerprint = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "RevokeTime"); err != nil {
@@ -1349,12 +1315,9 @@ func (m *RevokeCertificateRequest) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Fingerprint"); err != nil {
+			if m.Fingerprint, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Fingerprint"); err != nil {
 				return err
 			}
-			m.Fingerprint = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1407,7 +1370,7 @@ func (m *ListRevokedCertificatesRequest) UnmarshalVT(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "ListRevokedCertificatesRequest")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "ListRevokedCertificatesRequest")
 		if err != nil {
 			return err
 		}

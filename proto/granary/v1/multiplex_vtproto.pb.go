@@ -11,7 +11,6 @@ import (
 	proto "google.golang.org/protobuf/proto"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	io "io"
-	unsafe "unsafe"
 )
 
 const (
@@ -370,17 +369,13 @@ func (m *Call) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Id"); err != nil {
+			if m.Id, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Id"); err != nil {
 				return err
 			}
-			m.Id = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Method"); err != nil {
+			if m.Method, iNdEx, err = decode.Int[CallMethod](dAtA, iNdEx, wireType, "Method"); err != nil {
 				return err
 			}
-			m.Method = CallMethod(varint)
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Request"); err != nil {
@@ -392,25 +387,17 @@ func (m *Call) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "TimeoutNanos"); err != nil {
+			if m.TimeoutNanos, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "TimeoutNanos"); err != nil {
 				return err
 			}
-			m.TimeoutNanos = int64(varint)
 		case 5:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Traceparent"); err != nil {
+			if m.Traceparent, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Traceparent"); err != nil {
 				return err
 			}
-			m.Traceparent = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 6:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Tracestate"); err != nil {
+			if m.Tracestate, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Tracestate"); err != nil {
 				return err
 			}
-			m.Tracestate = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -445,11 +432,9 @@ func (m *MultiplexResponse) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "MaxCalls"); err != nil {
+			if m.MaxCalls, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "MaxCalls"); err != nil {
 				return err
 			}
-			m.MaxCalls = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -474,11 +459,9 @@ func (m *CallResult) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Id"); err != nil {
+			if m.Id, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Id"); err != nil {
 				return err
 			}
-			m.Id = uint64(varint)
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Status"); err != nil {
@@ -566,17 +549,13 @@ func (m *Call) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Id"); err != nil {
+			if m.Id, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Id"); err != nil {
 				return err
 			}
-			m.Id = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Method"); err != nil {
+			if m.Method, iNdEx, err = decode.Int[CallMethod](dAtA, iNdEx, wireType, "Method"); err != nil {
 				return err
 			}
-			m.Method = CallMethod(varint)
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Request"); err != nil {
@@ -585,33 +564,17 @@ func (m *Call) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			m.Request = dAtA[iNdEx:postIndex]
 			iNdEx = postIndex
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "TimeoutNanos"); err != nil {
+			if m.TimeoutNanos, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "TimeoutNanos"); err != nil {
 				return err
 			}
-			m.TimeoutNanos = int64(varint)
 		case 5:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Traceparent"); err != nil {
+			if m.Traceparent, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Traceparent"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Traceparent = stringValue
-			iNdEx = postIndex
 		case 6:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Tracestate"); err != nil {
+			if m.Tracestate, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Tracestate"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Tracestate = stringValue
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -646,11 +609,9 @@ func (m *MultiplexResponse) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "MaxCalls"); err != nil {
+			if m.MaxCalls, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "MaxCalls"); err != nil {
 				return err
 			}
-			m.MaxCalls = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -675,11 +636,9 @@ func (m *CallResult) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Id"); err != nil {
+			if m.Id, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Id"); err != nil {
 				return err
 			}
-			m.Id = uint64(varint)
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Status"); err != nil {

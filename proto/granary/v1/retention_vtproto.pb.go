@@ -86,11 +86,7 @@ func (m *RetentionPolicy) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.LatestPerKey {
 		i--
-		if m.LatestPerKey {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x20
 	}
@@ -689,19 +685,13 @@ func (m *RetentionPolicy) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Kind"); err != nil {
+			if m.Kind, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Kind"); err != nil {
 				return err
 			}
-			m.Kind = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Stream"); err != nil {
+			if m.Stream, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Stream"); err != nil {
 				return err
 			}
-			m.Stream = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "MaxAge"); err != nil {
@@ -759,12 +749,9 @@ func (m *RetentionPolicy) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 8:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "App"); err != nil {
+			if m.App, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "App"); err != nil {
 				return err
 			}
-			m.App = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -859,7 +846,7 @@ func (m *ListPoliciesRequest) UnmarshalVT(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "ListPoliciesRequest")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "ListPoliciesRequest")
 		if err != nil {
 			return err
 		}
@@ -981,7 +968,7 @@ func (m *ResumeRetentionRequest) UnmarshalVT(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "ResumeRetentionRequest")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "ResumeRetentionRequest")
 		if err != nil {
 			return err
 		}
@@ -1046,19 +1033,13 @@ func (m *DeleteGrainRequest) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Tenant"); err != nil {
+			if m.Tenant, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Tenant"); err != nil {
 				return err
 			}
-			m.Tenant = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Grain"); err != nil {
+			if m.Grain, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Grain"); err != nil {
 				return err
 			}
-			m.Grain = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1083,18 +1064,13 @@ func (m *DeleteGrainResponse) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Records"); err != nil {
+			if m.Records, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Records"); err != nil {
 				return err
 			}
-			m.Records = uint64(varint)
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Position"); err != nil {
+			if m.Position, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Position"); err != nil {
 				return err
 			}
-			m.Position = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err

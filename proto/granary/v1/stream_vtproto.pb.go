@@ -68,11 +68,7 @@ func (m *SubscribeRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.UntilLive {
 		i--
-		if m.UntilLive {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x40
 	}
@@ -169,11 +165,7 @@ func (m *SubscribeResponse) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Live {
 		i--
-		if m.Live {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x18
 	}
@@ -307,11 +299,7 @@ func (m *StreamMessage) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Tombstone {
 		i--
-		if m.Tombstone {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x50
 	}
@@ -771,12 +759,9 @@ func (m *SubscribeRequest) UnmarshalVT(dAtA []byte) (err error) {
 			m.From = &SubscribeRequest_Position{Position: string(dAtA[iNdEx:postIndex])}
 			iNdEx = postIndex
 		case 5:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "KeyPrefix"); err != nil {
+			if m.KeyPrefix, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "KeyPrefix"); err != nil {
 				return err
 			}
-			m.KeyPrefix = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 6:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Types"); err != nil {
@@ -785,11 +770,9 @@ func (m *SubscribeRequest) UnmarshalVT(dAtA []byte) (err error) {
 			m.Types = append(m.Types, string(dAtA[iNdEx:postIndex]))
 			iNdEx = postIndex
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Format"); err != nil {
+			if m.Format, iNdEx, err = decode.Int[StateFormat](dAtA, iNdEx, wireType, "Format"); err != nil {
 				return err
 			}
-			m.Format = StateFormat(varint)
 		case 8:
 			var v int
 			var varint uint64
@@ -832,12 +815,9 @@ func (m *SubscribeResponse) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Position"); err != nil {
+			if m.Position, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Position"); err != nil {
 				return err
 			}
-			m.Position = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
 			var v int
 			var varint uint64
@@ -847,11 +827,9 @@ func (m *SubscribeResponse) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Live = bool(v != 0)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Expired"); err != nil {
+			if m.Expired, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Expired"); err != nil {
 				return err
 			}
-			m.Expired = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -876,12 +854,9 @@ func (m *SubscribeItem) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Grain"); err != nil {
+			if m.Grain, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Grain"); err != nil {
 				return err
 			}
-			m.Grain = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Record"); err != nil {
@@ -940,31 +915,21 @@ func (m *StreamMessage) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Stream"); err != nil {
+			if m.Stream, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Stream"); err != nil {
 				return err
 			}
-			m.Stream = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Seq"); err != nil {
+			if m.Seq, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Seq"); err != nil {
 				return err
 			}
-			m.Seq = uint64(varint)
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Position"); err != nil {
+			if m.Position, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Position"); err != nil {
 				return err
 			}
-			m.Position = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Effect"); err != nil {
+			if m.Effect, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Effect"); err != nil {
 				return err
 			}
-			m.Effect = uint32(varint)
 		case 5:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Time"); err != nil {
@@ -978,12 +943,9 @@ func (m *StreamMessage) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 6:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Type"); err != nil {
+			if m.Type, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Type"); err != nil {
 				return err
 			}
-			m.Type = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 7:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Payload"); err != nil {
@@ -1041,7 +1003,7 @@ func (m *StreamServiceListRequest) UnmarshalVT(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "StreamServiceListRequest")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "StreamServiceListRequest")
 		if err != nil {
 			return err
 		}
@@ -1104,12 +1066,9 @@ func (m *StreamInfo) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Kinds"); err != nil {
@@ -1182,16 +1141,9 @@ func (m *SubscribeRequest) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			m.From = &SubscribeRequest_Position{Position: stringValue}
 			iNdEx = postIndex
 		case 5:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "KeyPrefix"); err != nil {
+			if m.KeyPrefix, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "KeyPrefix"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.KeyPrefix = stringValue
-			iNdEx = postIndex
 		case 6:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Types"); err != nil {
@@ -1204,11 +1156,9 @@ func (m *SubscribeRequest) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			m.Types = append(m.Types, stringValue)
 			iNdEx = postIndex
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Format"); err != nil {
+			if m.Format, iNdEx, err = decode.Int[StateFormat](dAtA, iNdEx, wireType, "Format"); err != nil {
 				return err
 			}
-			m.Format = StateFormat(varint)
 		case 8:
 			var v int
 			var varint uint64
@@ -1251,16 +1201,9 @@ func (m *SubscribeResponse) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Position"); err != nil {
+			if m.Position, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Position"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Position = stringValue
-			iNdEx = postIndex
 		case 3:
 			var v int
 			var varint uint64
@@ -1270,11 +1213,9 @@ func (m *SubscribeResponse) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Live = bool(v != 0)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Expired"); err != nil {
+			if m.Expired, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Expired"); err != nil {
 				return err
 			}
-			m.Expired = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1299,16 +1240,9 @@ func (m *SubscribeItem) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Grain"); err != nil {
+			if m.Grain, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Grain"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Grain = stringValue
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Record"); err != nil {
@@ -1367,39 +1301,21 @@ func (m *StreamMessage) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Stream"); err != nil {
+			if m.Stream, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Stream"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Stream = stringValue
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Seq"); err != nil {
+			if m.Seq, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Seq"); err != nil {
 				return err
 			}
-			m.Seq = uint64(varint)
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Position"); err != nil {
+			if m.Position, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Position"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Position = stringValue
-			iNdEx = postIndex
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Effect"); err != nil {
+			if m.Effect, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Effect"); err != nil {
 				return err
 			}
-			m.Effect = uint32(varint)
 		case 5:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Time"); err != nil {
@@ -1413,16 +1329,9 @@ func (m *StreamMessage) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 6:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Type"); err != nil {
+			if m.Type, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Type"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Type = stringValue
-			iNdEx = postIndex
 		case 7:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Payload"); err != nil {
@@ -1474,7 +1383,7 @@ func (m *StreamServiceListRequest) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "StreamServiceListRequest")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "StreamServiceListRequest")
 		if err != nil {
 			return err
 		}
@@ -1537,16 +1446,9 @@ func (m *StreamInfo) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Name = stringValue
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Kinds"); err != nil {

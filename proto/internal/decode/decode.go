@@ -6,6 +6,7 @@ package decode
 import (
 	"fmt"
 	"io"
+	"unsafe"
 
 	"github.com/planetscale/vtprotobuf/protohelpers"
 	"google.golang.org/protobuf/encoding/protowire"
@@ -69,6 +70,33 @@ func DelimitedField(data []byte, at, wireType int, field string) (start, end int
 		return at, at, WrongType(wireType, field)
 	}
 	return Delimited(data, at)
+}
+
+// Int reads the value of a field that is an integer or an enum.
+func Int[T ~int32 | ~int64 | ~uint32 | ~uint64](data []byte, at, wireType int, field string) (T, int, error) {
+	if wireType != int(protowire.VarintType) {
+		return 0, at, WrongType(wireType, field)
+	}
+	value, next, err := Varint(data, at)
+	return T(value), next, err
+}
+
+// String reads the value of a field that is a string.
+func String(data []byte, at, wireType int, field string) (value string, next int, err error) {
+	start, end, err := DelimitedField(data, at, wireType, field)
+	if err != nil {
+		return "", at, err
+	}
+	return string(data[start:end]), end, nil
+}
+
+// AliasedString is [String] without a copy. The data must not change while the result is in use.
+func AliasedString(data []byte, at, wireType int, field string) (value string, next int, err error) {
+	start, end, err := DelimitedField(data, at, wireType, field)
+	if err != nil || start == end {
+		return "", end, err
+	}
+	return unsafe.String(&data[start], end-start), end, nil
 }
 
 // Unknown appends the field whose tag is at the offset to a message's unknown fields.

@@ -47,11 +47,7 @@ func (m *Charged) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.History {
 		i--
-		if m.History {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x28
 	}
@@ -172,41 +168,25 @@ func (m *Labelled) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Imported {
 		i--
-		if m.Imported {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x38
 	}
 	if m.Attempt {
 		i--
-		if m.Attempt {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x30
 	}
 	if m.History {
 		i--
-		if m.History {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x28
 	}
 	if m.Fraud {
 		i--
-		if m.Fraud {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x20
 	}
@@ -777,31 +757,19 @@ func (m *Ledger_Dispute) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Imported {
 		i--
-		if m.Imported {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x38
 	}
 	if m.Attempt {
 		i--
-		if m.Attempt {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x30
 	}
 	if m.Fraud {
 		i--
-		if m.Fraud {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x28
 	}
@@ -1109,11 +1077,7 @@ func (m *Decision) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Degraded {
 		i--
-		if m.Degraded {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x60
 	}
@@ -1195,11 +1159,7 @@ func (m *Decision) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Approved {
 		i--
-		if m.Approved {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x8
 	}
@@ -1361,11 +1321,7 @@ func (m *ProfileReply) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.MerchantKnown {
 		i--
-		if m.MerchantKnown {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x40
 	}
@@ -2312,32 +2268,21 @@ func (m *Charged) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "TransactionId"); err != nil {
+			if m.TransactionId, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "TransactionId"); err != nil {
 				return err
 			}
-			m.TransactionId = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Merchant"); err != nil {
+			if m.Merchant, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Merchant"); err != nil {
 				return err
 			}
-			m.Merchant = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "AmountCents"); err != nil {
+			if m.AmountCents, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "AmountCents"); err != nil {
 				return err
 			}
-			m.AmountCents = int64(varint)
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Currency"); err != nil {
+			if m.Currency, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Currency"); err != nil {
 				return err
 			}
-			m.Currency = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 5:
 			var v int
 			var varint uint64
@@ -2370,39 +2315,25 @@ func (m *Refunded) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "RefundId"); err != nil {
+			if m.RefundId, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "RefundId"); err != nil {
 				return err
 			}
-			m.RefundId = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "TransactionId"); err != nil {
+			if m.TransactionId, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "TransactionId"); err != nil {
 				return err
 			}
-			m.TransactionId = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Merchant"); err != nil {
+			if m.Merchant, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Merchant"); err != nil {
 				return err
 			}
-			m.Merchant = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "AmountCents"); err != nil {
+			if m.AmountCents, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "AmountCents"); err != nil {
 				return err
 			}
-			m.AmountCents = int64(varint)
 		case 5:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Currency"); err != nil {
+			if m.Currency, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Currency"); err != nil {
 				return err
 			}
-			m.Currency = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -2427,25 +2358,17 @@ func (m *Labelled) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "TransactionId"); err != nil {
+			if m.TransactionId, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "TransactionId"); err != nil {
 				return err
 			}
-			m.TransactionId = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Merchant"); err != nil {
+			if m.Merchant, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Merchant"); err != nil {
 				return err
 			}
-			m.Merchant = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ChargedAtMicros"); err != nil {
+			if m.ChargedAtMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "ChargedAtMicros"); err != nil {
 				return err
 			}
-			m.ChargedAtMicros = int64(varint)
 		case 4:
 			var v int
 			var varint uint64
@@ -2502,12 +2425,9 @@ func (m *Contribution) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Feature"); err != nil {
+			if m.Feature, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Feature"); err != nil {
 				return err
 			}
-			m.Feature = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "Value")
@@ -2554,95 +2474,65 @@ func (m *Account) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Count"); err != nil {
+			if m.Count, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Count"); err != nil {
 				return err
 			}
-			m.Count = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Cents"); err != nil {
+			if m.Cents, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Cents"); err != nil {
 				return err
 			}
-			m.Cents = int64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "MinCents"); err != nil {
+			if m.MinCents, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "MinCents"); err != nil {
 				return err
 			}
-			m.MinCents = int64(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "MaxCents"); err != nil {
+			if m.MaxCents, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "MaxCents"); err != nil {
 				return err
 			}
-			m.MaxCents = int64(varint)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "SquaresHigh"); err != nil {
+			if m.SquaresHigh, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "SquaresHigh"); err != nil {
 				return err
 			}
-			m.SquaresHigh = uint64(varint)
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "SquaresLow"); err != nil {
+			if m.SquaresLow, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "SquaresLow"); err != nil {
 				return err
 			}
-			m.SquaresLow = uint64(varint)
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "FirstAtMicros"); err != nil {
+			if m.FirstAtMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "FirstAtMicros"); err != nil {
 				return err
 			}
-			m.FirstAtMicros = int64(varint)
 		case 8:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "LastAtMicros"); err != nil {
+			if m.LastAtMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "LastAtMicros"); err != nil {
 				return err
 			}
-			m.LastAtMicros = int64(varint)
 		case 9:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "DayCount"); err != nil {
+			if m.DayCount, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "DayCount"); err != nil {
 				return err
 			}
-			m.DayCount = uint64(varint)
 		case 10:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "DayCents"); err != nil {
+			if m.DayCents, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "DayCents"); err != nil {
 				return err
 			}
-			m.DayCents = int64(varint)
 		case 11:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "WeekCount"); err != nil {
+			if m.WeekCount, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "WeekCount"); err != nil {
 				return err
 			}
-			m.WeekCount = uint64(varint)
 		case 12:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "WeekCents"); err != nil {
+			if m.WeekCents, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "WeekCents"); err != nil {
 				return err
 			}
-			m.WeekCents = int64(varint)
 		case 13:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "MonthCount"); err != nil {
+			if m.MonthCount, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "MonthCount"); err != nil {
 				return err
 			}
-			m.MonthCount = uint64(varint)
 		case 14:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "MonthCents"); err != nil {
+			if m.MonthCents, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "MonthCents"); err != nil {
 				return err
 			}
-			m.MonthCents = int64(varint)
 		case 15:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Score"); err != nil {
+			if m.Score, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Score"); err != nil {
 				return err
 			}
-			m.Score = uint32(varint)
 		case 16:
 			if wireType == 0 {
 				var v Reason
@@ -2674,23 +2564,17 @@ func (m *Account) UnmarshalVT(dAtA []byte) (err error) {
 				return decode.WrongType(wireType, "Reasons")
 			}
 		case 17:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "LabelledCount"); err != nil {
+			if m.LabelledCount, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "LabelledCount"); err != nil {
 				return err
 			}
-			m.LabelledCount = uint64(varint)
 		case 18:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "FraudCount"); err != nil {
+			if m.FraudCount, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "FraudCount"); err != nil {
 				return err
 			}
-			m.FraudCount = uint64(varint)
 		case 19:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "LastFraudAtMicros"); err != nil {
+			if m.LastFraudAtMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "LastFraudAtMicros"); err != nil {
 				return err
 			}
-			m.LastFraudAtMicros = int64(varint)
 		case 20:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "RecentIds"); err != nil {
@@ -2984,11 +2868,9 @@ func (m *Account) UnmarshalVT(dAtA []byte) (err error) {
 				return decode.WrongType(wireType, "LabelFrauds")
 			}
 		case 30:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "AuthorizeCount"); err != nil {
+			if m.AuthorizeCount, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "AuthorizeCount"); err != nil {
 				return err
 			}
-			m.AuthorizeCount = uint64(varint)
 		case 31:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Currencies"); err != nil {
@@ -3035,42 +2917,29 @@ func (m *CurrencyTotal) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Currency"); err != nil {
+			if m.Currency, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Currency"); err != nil {
 				return err
 			}
-			m.Currency = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Count"); err != nil {
+			if m.Count, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Count"); err != nil {
 				return err
 			}
-			m.Count = uint64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Cents"); err != nil {
+			if m.Cents, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Cents"); err != nil {
 				return err
 			}
-			m.Cents = int64(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "RefundCount"); err != nil {
+			if m.RefundCount, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "RefundCount"); err != nil {
 				return err
 			}
-			m.RefundCount = uint64(varint)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "RefundedCents"); err != nil {
+			if m.RefundedCents, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "RefundedCents"); err != nil {
 				return err
 			}
-			m.RefundedCents = int64(varint)
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "MaxCents"); err != nil {
+			if m.MaxCents, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "MaxCents"); err != nil {
 				return err
 			}
-			m.MaxCents = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3105,18 +2974,13 @@ func (m *Ledger_Attempt) UnmarshalVT(dAtA []byte) (err error) {
 			m.Id = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
 			iNdEx += 8
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Merchant"); err != nil {
+			if m.Merchant, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Merchant"); err != nil {
 				return err
 			}
-			m.Merchant = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "AtMicros"); err != nil {
+			if m.AtMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "AtMicros"); err != nil {
 				return err
 			}
-			m.AtMicros = int64(varint)
 		case 4:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Inputs"); err != nil {
@@ -3172,24 +3036,17 @@ func (m *Ledger_Dispute) UnmarshalVT(dAtA []byte) (err error) {
 			m.Id = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
 			iNdEx += 8
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Merchant"); err != nil {
+			if m.Merchant, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Merchant"); err != nil {
 				return err
 			}
-			m.Merchant = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "AtMicros"); err != nil {
+			if m.AtMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "AtMicros"); err != nil {
 				return err
 			}
-			m.AtMicros = int64(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "LabelledAtMicros"); err != nil {
+			if m.LabelledAtMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "LabelledAtMicros"); err != nil {
 				return err
 			}
-			m.LabelledAtMicros = int64(varint)
 		case 5:
 			var v int
 			var varint uint64
@@ -3258,17 +3115,13 @@ func (m *Ledger_Refund) UnmarshalVT(dAtA []byte) (err error) {
 			m.Charge = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
 			iNdEx += 8
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "AtMicros"); err != nil {
+			if m.AtMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "AtMicros"); err != nil {
 				return err
 			}
-			m.AtMicros = int64(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Cents"); err != nil {
+			if m.Cents, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Cents"); err != nil {
 				return err
 			}
-			m.Cents = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3421,11 +3274,9 @@ func (m *Ledger) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 9:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ExtraBytes"); err != nil {
+			if m.ExtraBytes, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "ExtraBytes"); err != nil {
 				return err
 			}
-			m.ExtraBytes = uint32(varint)
 		case 10:
 			if wireType == 1 {
 				var v uint64
@@ -3488,32 +3339,21 @@ func (m *Authorize) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "TransactionId"); err != nil {
+			if m.TransactionId, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "TransactionId"); err != nil {
 				return err
 			}
-			m.TransactionId = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Merchant"); err != nil {
+			if m.Merchant, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Merchant"); err != nil {
 				return err
 			}
-			m.Merchant = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "AmountCents"); err != nil {
+			if m.AmountCents, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "AmountCents"); err != nil {
 				return err
 			}
-			m.AmountCents = int64(varint)
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Currency"); err != nil {
+			if m.Currency, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Currency"); err != nil {
 				return err
 			}
-			m.Currency = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3546,23 +3386,17 @@ func (m *Decision) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Approved = bool(v != 0)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Score"); err != nil {
+			if m.Score, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Score"); err != nil {
 				return err
 			}
-			m.Score = uint32(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "AccountScore"); err != nil {
+			if m.AccountScore, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "AccountScore"); err != nil {
 				return err
 			}
-			m.AccountScore = uint32(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "MerchantRisk"); err != nil {
+			if m.MerchantRisk, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "MerchantRisk"); err != nil {
 				return err
 			}
-			m.MerchantRisk = uint32(varint)
 		case 5:
 			if wireType == 0 {
 				var v Reason
@@ -3594,11 +3428,9 @@ func (m *Decision) UnmarshalVT(dAtA []byte) (err error) {
 				return decode.WrongType(wireType, "Reasons")
 			}
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Outcome"); err != nil {
+			if m.Outcome, iNdEx, err = decode.Int[Outcome](dAtA, iNdEx, wireType, "Outcome"); err != nil {
 				return err
 			}
-			m.Outcome = Outcome(varint)
 		case 7:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "Probability")
@@ -3629,18 +3461,13 @@ func (m *Decision) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 10:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Rule"); err != nil {
+			if m.Rule, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Rule"); err != nil {
 				return err
 			}
-			m.Rule = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 11:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "PolicyVersion"); err != nil {
+			if m.PolicyVersion, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "PolicyVersion"); err != nil {
 				return err
 			}
-			m.PolicyVersion = uint64(varint)
 		case 12:
 			var v int
 			var varint uint64
@@ -3680,45 +3507,29 @@ func (m *Decided) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "TransactionId"); err != nil {
+			if m.TransactionId, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "TransactionId"); err != nil {
 				return err
 			}
-			m.TransactionId = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Account"); err != nil {
+			if m.Account, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Account"); err != nil {
 				return err
 			}
-			m.Account = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Merchant"); err != nil {
+			if m.Merchant, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Merchant"); err != nil {
 				return err
 			}
-			m.Merchant = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "AmountCents"); err != nil {
+			if m.AmountCents, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "AmountCents"); err != nil {
 				return err
 			}
-			m.AmountCents = int64(varint)
 		case 5:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Currency"); err != nil {
+			if m.Currency, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Currency"); err != nil {
 				return err
 			}
-			m.Currency = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "AtMicros"); err != nil {
+			if m.AtMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "AtMicros"); err != nil {
 				return err
 			}
-			m.AtMicros = int64(varint)
 		case 7:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Decision"); err != nil {
@@ -3755,12 +3566,9 @@ func (m *Profile) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Merchant"); err != nil {
+			if m.Merchant, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Merchant"); err != nil {
 				return err
 			}
-			m.Merchant = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3785,23 +3593,17 @@ func (m *ProfileReply) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Count"); err != nil {
+			if m.Count, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Count"); err != nil {
 				return err
 			}
-			m.Count = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "MeanCents"); err != nil {
+			if m.MeanCents, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "MeanCents"); err != nil {
 				return err
 			}
-			m.MeanCents = int64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "DeviationCents"); err != nil {
+			if m.DeviationCents, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "DeviationCents"); err != nil {
 				return err
 			}
-			m.DeviationCents = int64(varint)
 		case 4:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Day"); err != nil {
@@ -3839,11 +3641,9 @@ func (m *ProfileReply) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "LastAtMicros"); err != nil {
+			if m.LastAtMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "LastAtMicros"); err != nil {
 				return err
 			}
-			m.LastAtMicros = int64(varint)
 		case 8:
 			var v int
 			var varint uint64
@@ -3853,11 +3653,9 @@ func (m *ProfileReply) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.MerchantKnown = bool(v != 0)
 		case 9:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "FraudCount"); err != nil {
+			if m.FraudCount, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "FraudCount"); err != nil {
 				return err
 			}
-			m.FraudCount = uint64(varint)
 		case 10:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Currencies"); err != nil {
@@ -3892,23 +3690,17 @@ func (m *Window) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Count"); err != nil {
+			if m.Count, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Count"); err != nil {
 				return err
 			}
-			m.Count = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Cents"); err != nil {
+			if m.Cents, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Cents"); err != nil {
 				return err
 			}
-			m.Cents = int64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "MeanCents"); err != nil {
+			if m.MeanCents, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "MeanCents"); err != nil {
 				return err
 			}
-			m.MeanCents = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -4001,37 +3793,25 @@ func (m *Alert) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "TransactionId"); err != nil {
+			if m.TransactionId, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "TransactionId"); err != nil {
 				return err
 			}
-			m.TransactionId = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Merchant"); err != nil {
+			if m.Merchant, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Merchant"); err != nil {
 				return err
 			}
-			m.Merchant = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "AmountCents"); err != nil {
+			if m.AmountCents, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "AmountCents"); err != nil {
 				return err
 			}
-			m.AmountCents = int64(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ChargedAtMicros"); err != nil {
+			if m.ChargedAtMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "ChargedAtMicros"); err != nil {
 				return err
 			}
-			m.ChargedAtMicros = int64(varint)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Score"); err != nil {
+			if m.Score, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Score"); err != nil {
 				return err
 			}
-			m.Score = uint32(varint)
 		case 6:
 			if wireType == 0 {
 				var v Reason
@@ -4063,19 +3843,13 @@ func (m *Alert) UnmarshalVT(dAtA []byte) (err error) {
 				return decode.WrongType(wireType, "Reasons")
 			}
 		case 7:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Account"); err != nil {
+			if m.Account, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Account"); err != nil {
 				return err
 			}
-			m.Account = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 8:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Currency"); err != nil {
+			if m.Currency, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Currency"); err != nil {
 				return err
 			}
-			m.Currency = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 9:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Decision"); err != nil {

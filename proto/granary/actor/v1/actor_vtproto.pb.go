@@ -199,21 +199,13 @@ func (m *Timer) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Failed {
 		i--
-		if m.Failed {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x38
 	}
 	if m.Fired {
 		i--
-		if m.Fired {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x30
 	}
@@ -493,11 +485,7 @@ func (m *Chain) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.NewVersion {
 		i--
-		if m.NewVersion {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x10
 	}
@@ -537,11 +525,7 @@ func (m *Result) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Deferred {
 		i--
-		if m.Deferred {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x38
 	}
@@ -847,11 +831,7 @@ func (m *Outcome) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Runaway {
 		i--
-		if m.Runaway {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x70
 	}
@@ -872,11 +852,7 @@ func (m *Outcome) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Deleted {
 		i--
-		if m.Deleted {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x58
 	}
@@ -1097,11 +1073,7 @@ func (m *Incidents) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.OfLane {
 		i--
-		if m.OfLane {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x30
 	}
@@ -1276,11 +1248,7 @@ func (m *Retry) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Known {
 		i--
-		if m.Known {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x18
 	}
@@ -2246,11 +2214,9 @@ func (m *Actor) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Bytes"); err != nil {
+			if m.Bytes, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Bytes"); err != nil {
 				return err
 			}
-			m.Bytes = int64(varint)
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Timers"); err != nil {
@@ -2282,29 +2248,21 @@ func (m *Actor) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "LastId"); err != nil {
+			if m.LastId, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "LastId"); err != nil {
 				return err
 			}
-			m.LastId = int64(varint)
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Reminder"); err != nil {
+			if m.Reminder, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Reminder"); err != nil {
 				return err
 			}
-			m.Reminder = uint64(varint)
 		case 8:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Wake"); err != nil {
+			if m.Wake, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Wake"); err != nil {
 				return err
 			}
-			m.Wake = int64(varint)
 		case 9:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Deleted"); err != nil {
+			if m.Deleted, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Deleted"); err != nil {
 				return err
 			}
-			m.Deleted = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -2329,19 +2287,13 @@ func (m *Node) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Json"); err != nil {
+			if m.Json, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Json"); err != nil {
 				return err
 			}
-			m.Json = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Children"); err != nil {
@@ -2376,38 +2328,25 @@ func (m *Timer) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Id"); err != nil {
+			if m.Id, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Id"); err != nil {
 				return err
 			}
-			m.Id = int64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Due"); err != nil {
+			if m.Due, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Due"); err != nil {
 				return err
 			}
-			m.Due = int64(varint)
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Method"); err != nil {
+			if m.Method, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Method"); err != nil {
 				return err
 			}
-			m.Method = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 5:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Args"); err != nil {
+			if m.Args, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Args"); err != nil {
 				return err
 			}
-			m.Args = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 6:
 			var v int
 			var varint uint64
@@ -2448,86 +2387,53 @@ func (m *Request) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Id"); err != nil {
+			if m.Id, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Id"); err != nil {
 				return err
 			}
-			m.Id = int64(varint)
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "To"); err != nil {
+			if m.To, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "To"); err != nil {
 				return err
 			}
-			m.To = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Method"); err != nil {
+			if m.Method, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Method"); err != nil {
 				return err
 			}
-			m.Method = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Args"); err != nil {
+			if m.Args, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Args"); err != nil {
 				return err
 			}
-			m.Args = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 5:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Then"); err != nil {
+			if m.Then, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Then"); err != nil {
 				return err
 			}
-			m.Then = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 6:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Keep"); err != nil {
+			if m.Keep, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Keep"); err != nil {
 				return err
 			}
-			m.Keep = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 7:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Event"); err != nil {
+			if m.Event, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Event"); err != nil {
 				return err
 			}
-			m.Event = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 8:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "EventBytes"); err != nil {
+			if m.EventBytes, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "EventBytes"); err != nil {
 				return err
 			}
-			m.EventBytes = int64(varint)
 		case 9:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Endpoint"); err != nil {
+			if m.Endpoint, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Endpoint"); err != nil {
 				return err
 			}
-			m.Endpoint = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 10:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Url"); err != nil {
+			if m.Url, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Url"); err != nil {
 				return err
 			}
-			m.Url = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 11:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Timeout"); err != nil {
+			if m.Timeout, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Timeout"); err != nil {
 				return err
 			}
-			m.Timeout = int64(varint)
 		case 12:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "IdempotencyKey"); err != nil {
+			if m.IdempotencyKey, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "IdempotencyKey"); err != nil {
 				return err
 			}
-			m.IdempotencyKey = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -2552,31 +2458,21 @@ func (m *Waiter) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Id"); err != nil {
+			if m.Id, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Id"); err != nil {
 				return err
 			}
-			m.Id = int64(varint)
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Token"); err != nil {
+			if m.Token, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Token"); err != nil {
 				return err
 			}
-			m.Token = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Caller"); err != nil {
+			if m.Caller, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Caller"); err != nil {
 				return err
 			}
-			m.Caller = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Request"); err != nil {
+			if m.Request, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Request"); err != nil {
 				return err
 			}
-			m.Request = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -2601,25 +2497,17 @@ func (m *Call) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Method"); err != nil {
+			if m.Method, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Method"); err != nil {
 				return err
 			}
-			m.Method = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Args"); err != nil {
+			if m.Args, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Args"); err != nil {
 				return err
 			}
-			m.Args = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Request"); err != nil {
+			if m.Request, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Request"); err != nil {
 				return err
 			}
-			m.Request = int64(varint)
 		case 4:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Chain"); err != nil {
@@ -2697,24 +2585,17 @@ func (m *Result) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Status"); err != nil {
+			if m.Status, iNdEx, err = decode.Int[Status](dAtA, iNdEx, wireType, "Status"); err != nil {
 				return err
 			}
-			m.Status = Status(varint)
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Text"); err != nil {
+			if m.Text, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Text"); err != nil {
 				return err
 			}
-			m.Text = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Request"); err != nil {
+			if m.Request, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Request"); err != nil {
 				return err
 			}
-			m.Request = int64(varint)
 		case 4:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Chain"); err != nil {
@@ -2783,17 +2664,13 @@ func (m *Entry) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Shard"); err != nil {
+			if m.Shard, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Shard"); err != nil {
 				return err
 			}
-			m.Shard = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Index"); err != nil {
+			if m.Index, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Index"); err != nil {
 				return err
 			}
-			m.Index = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -2818,25 +2695,17 @@ func (m *Answer) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "To"); err != nil {
+			if m.To, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "To"); err != nil {
 				return err
 			}
-			m.To = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Waiter"); err != nil {
+			if m.Waiter, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Waiter"); err != nil {
 				return err
 			}
-			m.Waiter = int64(varint)
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Json"); err != nil {
+			if m.Json, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Json"); err != nil {
 				return err
 			}
-			m.Json = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Chain"); err != nil {
@@ -2873,26 +2742,17 @@ func (m *Failed) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Method"); err != nil {
+			if m.Method, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Method"); err != nil {
 				return err
 			}
-			m.Method = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Args"); err != nil {
+			if m.Args, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Args"); err != nil {
 				return err
 			}
-			m.Args = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Reason"); err != nil {
+			if m.Reason, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Reason"); err != nil {
 				return err
 			}
-			m.Reason = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Timer"); err != nil {
@@ -2934,7 +2794,7 @@ func (m *Wake) UnmarshalVT(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "Wake")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "Wake")
 		if err != nil {
 			return err
 		}
@@ -2964,11 +2824,9 @@ func (m *Erase) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "IdleSince"); err != nil {
+			if m.IdleSince, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "IdleSince"); err != nil {
 				return err
 			}
-			m.IdleSince = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -2993,31 +2851,21 @@ func (m *Outcome) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Status"); err != nil {
+			if m.Status, iNdEx, err = decode.Int[Status](dAtA, iNdEx, wireType, "Status"); err != nil {
 				return err
 			}
-			m.Status = Status(varint)
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Text"); err != nil {
+			if m.Text, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Text"); err != nil {
 				return err
 			}
-			m.Text = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Method"); err != nil {
+			if m.Method, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Method"); err != nil {
 				return err
 			}
-			m.Method = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Version"); err != nil {
+			if m.Version, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Version"); err != nil {
 				return err
 			}
-			m.Version = uint32(varint)
 		case 5:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Changes"); err != nil {
@@ -3066,11 +2914,9 @@ func (m *Outcome) UnmarshalVT(dAtA []byte) (err error) {
 			m.Published = append(m.Published, string(dAtA[iNdEx:postIndex]))
 			iNdEx = postIndex
 		case 10:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Deferred"); err != nil {
+			if m.Deferred, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Deferred"); err != nil {
 				return err
 			}
-			m.Deferred = int64(varint)
 		case 11:
 			var v int
 			var varint uint64
@@ -3080,11 +2926,9 @@ func (m *Outcome) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Deleted = bool(v != 0)
 		case 12:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "LastId"); err != nil {
+			if m.LastId, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "LastId"); err != nil {
 				return err
 			}
-			m.LastId = int64(varint)
 		case 13:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Chain"); err != nil {
@@ -3129,11 +2973,9 @@ func (m *Change) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Operation"); err != nil {
+			if m.Operation, iNdEx, err = decode.Int[Operation](dAtA, iNdEx, wireType, "Operation"); err != nil {
 				return err
 			}
-			m.Operation = Operation(varint)
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Path"); err != nil {
@@ -3142,12 +2984,9 @@ func (m *Change) UnmarshalVT(dAtA []byte) (err error) {
 			m.Path = append(m.Path, string(dAtA[iNdEx:postIndex]))
 			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Json"); err != nil {
+			if m.Json, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Json"); err != nil {
 				return err
 			}
-			m.Json = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3215,24 +3054,17 @@ func (m *Incidents) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Failures"); err != nil {
+			if m.Failures, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Failures"); err != nil {
 				return err
 			}
-			m.Failures = uint64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Dropped"); err != nil {
+			if m.Dropped, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Dropped"); err != nil {
 				return err
 			}
-			m.Dropped = uint64(varint)
 		case 4:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "LastFailure"); err != nil {
@@ -3289,32 +3121,21 @@ func (m *Incident) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Time"); err != nil {
+			if m.Time, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Time"); err != nil {
 				return err
 			}
-			m.Time = int64(varint)
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Key"); err != nil {
+			if m.Key, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Key"); err != nil {
 				return err
 			}
-			m.Key = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Method"); err != nil {
+			if m.Method, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Method"); err != nil {
 				return err
 			}
-			m.Method = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Reason"); err != nil {
+			if m.Reason, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Reason"); err != nil {
 				return err
 			}
-			m.Reason = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3384,19 +3205,13 @@ func (m *Retry) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Key"); err != nil {
+			if m.Key, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Key"); err != nil {
 				return err
 			}
-			m.Key = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Id"); err != nil {
+			if m.Id, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Id"); err != nil {
 				return err
 			}
-			m.Id = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
 			var v int
 			var varint uint64
@@ -3439,18 +3254,13 @@ func (m *Outbox) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Reminder"); err != nil {
+			if m.Reminder, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Reminder"); err != nil {
 				return err
 			}
-			m.Reminder = uint64(varint)
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Failure"); err != nil {
+			if m.Failure, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Failure"); err != nil {
 				return err
 			}
-			m.Failure = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Last"); err != nil {
@@ -3499,12 +3309,9 @@ func (m *Outbound) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Caller"); err != nil {
+			if m.Caller, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Caller"); err != nil {
 				return err
 			}
-			m.Caller = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Chain"); err != nil {
@@ -3518,11 +3325,9 @@ func (m *Outbound) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Time"); err != nil {
+			if m.Time, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Time"); err != nil {
 				return err
 			}
-			m.Time = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3547,18 +3352,13 @@ func (m *Due) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Since"); err != nil {
+			if m.Since, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Since"); err != nil {
 				return err
 			}
-			m.Since = int64(varint)
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Failure"); err != nil {
+			if m.Failure, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Failure"); err != nil {
 				return err
 			}
-			m.Failure = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3593,18 +3393,13 @@ func (m *Attempted) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Failure"); err != nil {
+			if m.Failure, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Failure"); err != nil {
 				return err
 			}
-			m.Failure = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "RetryAfter"); err != nil {
+			if m.RetryAfter, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "RetryAfter"); err != nil {
 				return err
 			}
-			m.RetryAfter = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3629,12 +3424,9 @@ func (m *ReadOutbox) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Key"); err != nil {
+			if m.Key, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Key"); err != nil {
 				return err
 			}
-			m.Key = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err

@@ -129,21 +129,13 @@ func (m *CallActorResponse) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Deferred {
 		i--
-		if m.Deferred {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x20
 	}
 	if m.Duplicate {
 		i--
-		if m.Duplicate {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x18
 	}
@@ -292,11 +284,7 @@ func (m *GetActorResponse) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Exists {
 		i--
-		if m.Exists {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x10
 	}
@@ -808,11 +796,7 @@ func (m *DeleteActorResponse) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Existed {
 		i--
-		if m.Existed {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x8
 	}
@@ -1068,11 +1052,7 @@ func (m *RequestStatus) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.More {
 		i--
-		if m.More {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x20
 	}
@@ -1590,40 +1570,25 @@ func (m *CallActorRequest) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "App"); err != nil {
+			if m.App, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "App"); err != nil {
 				return err
 			}
-			m.App = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Actor"); err != nil {
+			if m.Actor, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Actor"); err != nil {
 				return err
 			}
-			m.Actor = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Key"); err != nil {
+			if m.Key, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Key"); err != nil {
 				return err
 			}
-			m.Key = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Method"); err != nil {
+			if m.Method, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Method"); err != nil {
 				return err
 			}
-			m.Method = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 5:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Json"); err != nil {
+			if m.Json, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Json"); err != nil {
 				return err
 			}
-			m.Json = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 6:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Object"); err != nil {
@@ -1637,12 +1602,9 @@ func (m *CallActorRequest) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 7:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "RequestId"); err != nil {
+			if m.RequestId, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "RequestId"); err != nil {
 				return err
 			}
-			m.RequestId = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1667,12 +1629,9 @@ func (m *CallActorResponse) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Json"); err != nil {
+			if m.Json, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Json"); err != nil {
 				return err
 			}
-			m.Json = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Result"); err != nil {
@@ -1725,32 +1684,21 @@ func (m *GetActorRequest) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "App"); err != nil {
+			if m.App, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "App"); err != nil {
 				return err
 			}
-			m.App = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Actor"); err != nil {
+			if m.Actor, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Actor"); err != nil {
 				return err
 			}
-			m.Actor = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Key"); err != nil {
+			if m.Key, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Key"); err != nil {
 				return err
 			}
-			m.Key = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "AtSeq"); err != nil {
+			if m.AtSeq, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "AtSeq"); err != nil {
 				return err
 			}
-			m.AtSeq = uint64(varint)
 		case 5:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "At"); err != nil {
@@ -1787,12 +1735,9 @@ func (m *GetActorResponse) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Json"); err != nil {
+			if m.Json, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Json"); err != nil {
 				return err
 			}
-			m.Json = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			var v int
 			var varint uint64
@@ -1802,11 +1747,9 @@ func (m *GetActorResponse) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Exists = bool(v != 0)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Seq"); err != nil {
+			if m.Seq, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Seq"); err != nil {
 				return err
 			}
-			m.Seq = uint64(varint)
 		case 4:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Timers"); err != nil {
@@ -1828,11 +1771,9 @@ func (m *GetActorResponse) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Waiters"); err != nil {
+			if m.Waiters, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Waiters"); err != nil {
 				return err
 			}
-			m.Waiters = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1857,12 +1798,9 @@ func (m *ActorTimer) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Due"); err != nil {
@@ -1876,19 +1814,13 @@ func (m *ActorTimer) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Method"); err != nil {
+			if m.Method, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Method"); err != nil {
 				return err
 			}
-			m.Method = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Json"); err != nil {
+			if m.Json, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Json"); err != nil {
 				return err
 			}
-			m.Json = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1913,26 +1845,17 @@ func (m *ActorRequest) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "To"); err != nil {
+			if m.To, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "To"); err != nil {
 				return err
 			}
-			m.To = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Method"); err != nil {
+			if m.Method, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Method"); err != nil {
 				return err
 			}
-			m.Method = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Then"); err != nil {
+			if m.Then, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Then"); err != nil {
 				return err
 			}
-			m.Then = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Time"); err != nil {
@@ -1946,26 +1869,17 @@ func (m *ActorRequest) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 5:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Event"); err != nil {
+			if m.Event, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Event"); err != nil {
 				return err
 			}
-			m.Event = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 6:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Endpoint"); err != nil {
+			if m.Endpoint, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Endpoint"); err != nil {
 				return err
 			}
-			m.Endpoint = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 7:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Id"); err != nil {
+			if m.Id, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Id"); err != nil {
 				return err
 			}
-			m.Id = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 8:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Deadline"); err != nil {
@@ -1979,12 +1893,9 @@ func (m *ActorRequest) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 9:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Failure"); err != nil {
+			if m.Failure, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Failure"); err != nil {
 				return err
 			}
-			m.Failure = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -2009,38 +1920,25 @@ func (m *ListActorCallsRequest) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "App"); err != nil {
+			if m.App, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "App"); err != nil {
 				return err
 			}
-			m.App = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Actor"); err != nil {
+			if m.Actor, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Actor"); err != nil {
 				return err
 			}
-			m.Actor = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Key"); err != nil {
+			if m.Key, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Key"); err != nil {
 				return err
 			}
-			m.Key = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "BeforeSeq"); err != nil {
+			if m.BeforeSeq, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "BeforeSeq"); err != nil {
 				return err
 			}
-			m.BeforeSeq = uint64(varint)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Limit"); err != nil {
+			if m.Limit, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Limit"); err != nil {
 				return err
 			}
-			m.Limit = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -2075,11 +1973,9 @@ func (m *ListActorCallsResponse) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "NextBeforeSeq"); err != nil {
+			if m.NextBeforeSeq, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "NextBeforeSeq"); err != nil {
 				return err
 			}
-			m.NextBeforeSeq = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -2104,11 +2000,9 @@ func (m *ActorCall) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Seq"); err != nil {
+			if m.Seq, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Seq"); err != nil {
 				return err
 			}
-			m.Seq = uint64(varint)
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Time"); err != nil {
@@ -2122,53 +2016,33 @@ func (m *ActorCall) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Caller"); err != nil {
+			if m.Caller, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Caller"); err != nil {
 				return err
 			}
-			m.Caller = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Method"); err != nil {
+			if m.Method, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Method"); err != nil {
 				return err
 			}
-			m.Method = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 5:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Json"); err != nil {
+			if m.Json, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Json"); err != nil {
 				return err
 			}
-			m.Json = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 6:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Outcome"); err != nil {
+			if m.Outcome, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Outcome"); err != nil {
 				return err
 			}
-			m.Outcome = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 7:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Result"); err != nil {
+			if m.Result, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Result"); err != nil {
 				return err
 			}
-			m.Result = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 8:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Reason"); err != nil {
+			if m.Reason, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Reason"); err != nil {
 				return err
 			}
-			m.Reason = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 9:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Version"); err != nil {
+			if m.Version, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Version"); err != nil {
 				return err
 			}
-			m.Version = uint32(varint)
 		case 10:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Changes"); err != nil {
@@ -2210,12 +2084,9 @@ func (m *ActorChange) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Operation"); err != nil {
+			if m.Operation, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Operation"); err != nil {
 				return err
 			}
-			m.Operation = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Path"); err != nil {
@@ -2224,12 +2095,9 @@ func (m *ActorChange) UnmarshalVT(dAtA []byte) (err error) {
 			m.Path = append(m.Path, string(dAtA[iNdEx:postIndex]))
 			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Json"); err != nil {
+			if m.Json, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Json"); err != nil {
 				return err
 			}
-			m.Json = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -2254,26 +2122,17 @@ func (m *DeleteActorRequest) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "App"); err != nil {
+			if m.App, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "App"); err != nil {
 				return err
 			}
-			m.App = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Actor"); err != nil {
+			if m.Actor, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Actor"); err != nil {
 				return err
 			}
-			m.Actor = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Key"); err != nil {
+			if m.Key, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Key"); err != nil {
 				return err
 			}
-			m.Key = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -2329,33 +2188,21 @@ func (m *ActorMessage) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "App"); err != nil {
+			if m.App, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "App"); err != nil {
 				return err
 			}
-			m.App = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Actor"); err != nil {
+			if m.Actor, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Actor"); err != nil {
 				return err
 			}
-			m.Actor = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Key"); err != nil {
+			if m.Key, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Key"); err != nil {
 				return err
 			}
-			m.Key = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Json"); err != nil {
+			if m.Json, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Json"); err != nil {
 				return err
 			}
-			m.Json = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 5:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Time"); err != nil {
@@ -2392,24 +2239,17 @@ func (m *ActorStatus) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Failures"); err != nil {
+			if m.Failures, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Failures"); err != nil {
 				return err
 			}
-			m.Failures = uint64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "DroppedResults"); err != nil {
+			if m.DroppedResults, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "DroppedResults"); err != nil {
 				return err
 			}
-			m.DroppedResults = uint64(varint)
 		case 4:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "LastFailure"); err != nil {
@@ -2470,26 +2310,17 @@ func (m *ActorFailure) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Key"); err != nil {
+			if m.Key, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Key"); err != nil {
 				return err
 			}
-			m.Key = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Method"); err != nil {
+			if m.Method, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Method"); err != nil {
 				return err
 			}
-			m.Method = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Reason"); err != nil {
+			if m.Reason, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Reason"); err != nil {
 				return err
 			}
-			m.Reason = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -2514,24 +2345,17 @@ func (m *RequestStatus) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Endpoint"); err != nil {
+			if m.Endpoint, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Endpoint"); err != nil {
 				return err
 			}
-			m.Endpoint = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Waiting"); err != nil {
+			if m.Waiting, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Waiting"); err != nil {
 				return err
 			}
-			m.Waiting = uint64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Retrying"); err != nil {
+			if m.Retrying, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Retrying"); err != nil {
 				return err
 			}
-			m.Retrying = uint64(varint)
 		case 4:
 			var v int
 			var varint uint64
@@ -2553,18 +2377,13 @@ func (m *RequestStatus) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 6:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "RetryReason"); err != nil {
+			if m.RetryReason, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "RetryReason"); err != nil {
 				return err
 			}
-			m.RetryReason = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Failures"); err != nil {
+			if m.Failures, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Failures"); err != nil {
 				return err
 			}
-			m.Failures = uint64(varint)
 		case 8:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "LastFailure"); err != nil {

@@ -154,11 +154,7 @@ func (m *App) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.ActorsIncomplete {
 		i--
-		if m.ActorsIncomplete {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x1
 		i--
@@ -208,11 +204,7 @@ func (m *App) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Deleting {
 		i--
-		if m.Deleting {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x40
 	}
@@ -464,11 +456,7 @@ func (m *Change) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Backfill {
 		i--
-		if m.Backfill {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x28
 	}
@@ -580,11 +568,7 @@ func (m *ApplyAppRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.DryRun {
 		i--
-		if m.DryRun {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x10
 	}
@@ -674,21 +658,13 @@ func (m *ApplyAppResponse) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.ScriptsWait {
 		i--
-		if m.ScriptsWait {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x40
 	}
 	if m.Risky {
 		i--
-		if m.Risky {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x38
 	}
@@ -703,21 +679,13 @@ func (m *ApplyAppResponse) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Backfill {
 		i--
-		if m.Backfill {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x28
 	}
 	if m.Unchanged {
 		i--
-		if m.Unchanged {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x20
 	}
@@ -994,11 +962,7 @@ func (m *RebuildAppRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.DropExpired {
 		i--
-		if m.DropExpired {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x10
 	}
@@ -1166,31 +1130,19 @@ func (m *SendEventsRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.FromFile {
 		i--
-		if m.FromFile {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x48
 	}
 	if m.History {
 		i--
-		if m.History {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x40
 	}
 	if m.OmitDecisions {
 		i--
-		if m.OmitDecisions {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x38
 	}
@@ -1212,11 +1164,7 @@ func (m *SendEventsRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.WaitAll {
 		i--
-		if m.WaitAll {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x20
 	}
@@ -1352,11 +1300,7 @@ func (m *SendEventsResponse) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Undoable {
 		i--
-		if m.Undoable {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x30
 	}
@@ -1826,11 +1770,7 @@ func (m *DeleteEntityRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.WithOwners {
 		i--
-		if m.WithOwners {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x20
 	}
@@ -1885,11 +1825,7 @@ func (m *DeleteEntityResponse) MarshalToSizedBufferVT(dAtA []byte) (int, error) 
 	}
 	if m.MoreActors {
 		i--
-		if m.MoreActors {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x1
 		i--
@@ -1992,21 +1928,13 @@ func (m *DeleteEntityResponse) MarshalToSizedBufferVT(dAtA []byte) (int, error) 
 	}
 	if m.Truncated {
 		i--
-		if m.Truncated {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x40
 	}
 	if m.Searched {
 		i--
-		if m.Searched {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x38
 	}
@@ -2060,11 +1988,7 @@ func (m *DeleteEntityResponse) MarshalToSizedBufferVT(dAtA []byte) (int, error) 
 	}
 	if m.Existed {
 		i--
-		if m.Existed {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x8
 	}
@@ -2140,11 +2064,7 @@ func (m *RemainingKey) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Dependent {
 		i--
-		if m.Dependent {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x18
 	}
@@ -2192,11 +2112,7 @@ func (m *PreviewDeletionRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error
 	}
 	if m.WithOwners {
 		i--
-		if m.WithOwners {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x20
 	}
@@ -2305,21 +2221,13 @@ func (m *RemainingEvents) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Item {
 		i--
-		if m.Item {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x48
 	}
 	if m.Partial {
 		i--
-		if m.Partial {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x40
 	}
@@ -2356,11 +2264,7 @@ func (m *RemainingEvents) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Exclusive {
 		i--
-		if m.Exclusive {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x20
 	}
@@ -3426,11 +3330,9 @@ func (m *AppVersion) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Number"); err != nil {
+			if m.Number, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Number"); err != nil {
 				return err
 			}
-			m.Number = uint32(varint)
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "ApplyTime"); err != nil {
@@ -3444,19 +3346,13 @@ func (m *AppVersion) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Author"); err != nil {
+			if m.Author, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Author"); err != nil {
 				return err
 			}
-			m.Author = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Source"); err != nil {
+			if m.Source, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Source"); err != nil {
 				return err
 			}
-			m.Source = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 5:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Spec"); err != nil {
@@ -3470,19 +3366,13 @@ func (m *AppVersion) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 6:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Message"); err != nil {
+			if m.Message, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Message"); err != nil {
 				return err
 			}
-			m.Message = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 7:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "AuthorName"); err != nil {
+			if m.AuthorName, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "AuthorName"); err != nil {
 				return err
 			}
-			m.AuthorName = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3507,12 +3397,9 @@ func (m *App) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Active"); err != nil {
@@ -3629,11 +3516,9 @@ func (m *App) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.ActorsIncomplete = bool(v != 0)
 		case 18:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ScriptsVersion"); err != nil {
+			if m.ScriptsVersion, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "ScriptsVersion"); err != nil {
 				return err
 			}
-			m.ScriptsVersion = uint32(varint)
 		case 19:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Requests"); err != nil {
@@ -3668,12 +3553,9 @@ func (m *Ownership) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Event"); err != nil {
+			if m.Event, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Event"); err != nil {
 				return err
 			}
-			m.Event = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Entities"); err != nil {
@@ -3682,19 +3564,13 @@ func (m *Ownership) UnmarshalVT(dAtA []byte) (err error) {
 			m.Entities = append(m.Entities, string(dAtA[iNdEx:postIndex]))
 			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Of"); err != nil {
+			if m.Of, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Of"); err != nil {
 				return err
 			}
-			m.Of = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "By"); err != nil {
+			if m.By, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "By"); err != nil {
 				return err
 			}
-			m.By = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3726,11 +3602,9 @@ func (m *Backfill) UnmarshalVT(dAtA []byte) (err error) {
 			m.Features = append(m.Features, string(dAtA[iNdEx:postIndex]))
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Events"); err != nil {
+			if m.Events, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Events"); err != nil {
 				return err
 			}
-			m.Events = uint64(varint)
 		case 3:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "Fraction")
@@ -3762,19 +3636,13 @@ func (m *Backfill) UnmarshalVT(dAtA []byte) (err error) {
 			m.Models = append(m.Models, string(dAtA[iNdEx:postIndex]))
 			iNdEx = postIndex
 		case 6:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Blocked"); err != nil {
+			if m.Blocked, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Blocked"); err != nil {
 				return err
 			}
-			m.Blocked = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 7:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Remedy"); err != nil {
+			if m.Remedy, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Remedy"); err != nil {
 				return err
 			}
-			m.Remedy = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 8:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "AwaitedLists"); err != nil {
@@ -3806,33 +3674,21 @@ func (m *Change) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Action"); err != nil {
+			if m.Action, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Action"); err != nil {
 				return err
 			}
-			m.Action = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Item"); err != nil {
+			if m.Item, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Item"); err != nil {
 				return err
 			}
-			m.Item = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Detail"); err != nil {
+			if m.Detail, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Detail"); err != nil {
 				return err
 			}
-			m.Detail = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 5:
 			var v int
 			var varint uint64
@@ -3865,12 +3721,9 @@ func (m *ApplyAppRequest) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Source"); err != nil {
+			if m.Source, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Source"); err != nil {
 				return err
 			}
-			m.Source = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			var v int
 			var varint uint64
@@ -3898,19 +3751,13 @@ func (m *ApplyAppRequest) UnmarshalVT(dAtA []byte) (err error) {
 			v = uint32(varint)
 			m.ExpectedVersion = &v
 		case 5:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Message"); err != nil {
+			if m.Message, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Message"); err != nil {
 				return err
 			}
-			m.Message = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 6:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Author"); err != nil {
+			if m.Author, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Author"); err != nil {
 				return err
 			}
-			m.Author = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 7:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Scripts"); err != nil {
@@ -4011,12 +3858,9 @@ func (m *ModelFile) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Path"); err != nil {
+			if m.Path, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Path"); err != nil {
 				return err
 			}
-			m.Path = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Data"); err != nil {
@@ -4028,12 +3872,9 @@ func (m *ModelFile) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Digest"); err != nil {
+			if m.Digest, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Digest"); err != nil {
 				return err
 			}
-			m.Digest = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -4058,18 +3899,13 @@ func (m *ApplyAppResponse) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "App"); err != nil {
+			if m.App, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "App"); err != nil {
 				return err
 			}
-			m.App = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Version"); err != nil {
+			if m.Version, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Version"); err != nil {
 				return err
 			}
-			m.Version = uint32(varint)
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Changes"); err != nil {
@@ -4136,7 +3972,7 @@ func (m *ListAppsRequest) UnmarshalVT(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "ListAppsRequest")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "ListAppsRequest")
 		if err != nil {
 			return err
 		}
@@ -4199,12 +4035,9 @@ func (m *GetAppRequest) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "App"); err != nil {
+			if m.App, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "App"); err != nil {
 				return err
 			}
-			m.App = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -4264,18 +4097,13 @@ func (m *GetAppVersionRequest) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "App"); err != nil {
+			if m.App, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "App"); err != nil {
 				return err
 			}
-			m.App = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Version"); err != nil {
+			if m.Version, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Version"); err != nil {
 				return err
 			}
-			m.Version = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -4335,12 +4163,9 @@ func (m *RebuildAppRequest) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "App"); err != nil {
+			if m.App, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "App"); err != nil {
 				return err
 			}
-			m.App = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			var v int
 			var varint uint64
@@ -4373,11 +4198,9 @@ func (m *RebuildAppResponse) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Version"); err != nil {
+			if m.Version, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Version"); err != nil {
 				return err
 			}
-			m.Version = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -4402,12 +4225,9 @@ func (m *DeleteAppRequest) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "App"); err != nil {
+			if m.App, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "App"); err != nil {
 				return err
 			}
-			m.App = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -4425,7 +4245,7 @@ func (m *DeleteAppResponse) UnmarshalVT(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "DeleteAppResponse")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "DeleteAppResponse")
 		if err != nil {
 			return err
 		}
@@ -4455,19 +4275,13 @@ func (m *SendEventsRequest) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "App"); err != nil {
+			if m.App, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "App"); err != nil {
 				return err
 			}
-			m.App = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Event"); err != nil {
+			if m.Event, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Event"); err != nil {
 				return err
 			}
-			m.Event = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Events"); err != nil {
@@ -4484,12 +4298,9 @@ func (m *SendEventsRequest) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.WaitAll = bool(v != 0)
 		case 5:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "BatchId"); err != nil {
+			if m.BatchId, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "BatchId"); err != nil {
 				return err
 			}
-			m.BatchId = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 6:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "FallbackIds"); err != nil {
@@ -4522,12 +4333,9 @@ func (m *SendEventsRequest) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.FromFile = bool(v != 0)
 		case 10:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "ImportId"); err != nil {
+			if m.ImportId, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "ImportId"); err != nil {
 				return err
 			}
-			m.ImportId = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 11:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "FalseLabels"); err != nil {
@@ -4572,18 +4380,13 @@ func (m *FalseLabel) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Index"); err != nil {
+			if m.Index, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Index"); err != nil {
 				return err
 			}
-			m.Index = uint32(varint)
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Time"); err != nil {
@@ -4620,11 +4423,9 @@ func (m *SendEventsResponse) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Accepted"); err != nil {
+			if m.Accepted, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Accepted"); err != nil {
 				return err
 			}
-			m.Accepted = uint32(varint)
 		case 2:
 			if wireType == 0 {
 				var v uint32
@@ -4892,19 +4693,13 @@ func (m *GetFeaturesRequest) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "App"); err != nil {
+			if m.App, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "App"); err != nil {
 				return err
 			}
-			m.App = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Entity"); err != nil {
+			if m.Entity, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Entity"); err != nil {
 				return err
 			}
-			m.Entity = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Keys"); err != nil {
@@ -4955,11 +4750,9 @@ func (m *GetFeaturesResponse) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Version"); err != nil {
+			if m.Version, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Version"); err != nil {
 				return err
 			}
-			m.Version = uint32(varint)
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Features"); err != nil {
@@ -5001,26 +4794,17 @@ func (m *PreviewEventRequest) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "App"); err != nil {
+			if m.App, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "App"); err != nil {
 				return err
 			}
-			m.App = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Event"); err != nil {
+			if m.Event, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Event"); err != nil {
 				return err
 			}
-			m.Event = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Json"); err != nil {
+			if m.Json, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Json"); err != nil {
 				return err
 			}
-			m.Json = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Why"); err != nil {
@@ -5029,12 +4813,9 @@ func (m *PreviewEventRequest) UnmarshalVT(dAtA []byte) (err error) {
 			m.Why = append(m.Why, string(dAtA[iNdEx:postIndex]))
 			iNdEx = postIndex
 		case 5:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Variant"); err != nil {
+			if m.Variant, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Variant"); err != nil {
 				return err
 			}
-			m.Variant = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 6:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Object"); err != nil {
@@ -5071,11 +4852,9 @@ func (m *PreviewEventResponse) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Version"); err != nil {
+			if m.Version, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Version"); err != nil {
 				return err
 			}
-			m.Version = uint32(varint)
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Features"); err != nil {
@@ -5153,26 +4932,17 @@ func (m *DeleteEntityRequest) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "App"); err != nil {
+			if m.App, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "App"); err != nil {
 				return err
 			}
-			m.App = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Entity"); err != nil {
+			if m.Entity, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Entity"); err != nil {
 				return err
 			}
-			m.Entity = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Key"); err != nil {
+			if m.Key, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Key"); err != nil {
 				return err
 			}
-			m.Key = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
 			var v int
 			var varint uint64
@@ -5267,11 +5037,9 @@ func (m *DeleteEntityResponse) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Truncated = bool(v != 0)
 		case 9:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Mentions"); err != nil {
+			if m.Mentions, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Mentions"); err != nil {
 				return err
 			}
-			m.Mentions = uint32(varint)
 		case 10:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "CountedBy"); err != nil {
@@ -5421,19 +5189,13 @@ func (m *RemainingActor) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Actor"); err != nil {
+			if m.Actor, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Actor"); err != nil {
 				return err
 			}
-			m.Actor = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Key"); err != nil {
+			if m.Key, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Key"); err != nil {
 				return err
 			}
-			m.Key = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -5458,19 +5220,13 @@ func (m *RemainingKey) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Entity"); err != nil {
+			if m.Entity, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Entity"); err != nil {
 				return err
 			}
-			m.Entity = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Key"); err != nil {
+			if m.Key, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Key"); err != nil {
 				return err
 			}
-			m.Key = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
 			var v int
 			var varint uint64
@@ -5503,26 +5259,17 @@ func (m *PreviewDeletionRequest) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "App"); err != nil {
+			if m.App, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "App"); err != nil {
 				return err
 			}
-			m.App = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Entity"); err != nil {
+			if m.Entity, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Entity"); err != nil {
 				return err
 			}
-			m.Entity = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Key"); err != nil {
+			if m.Key, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Key"); err != nil {
 				return err
 			}
-			m.Key = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
 			var v int
 			var varint uint64
@@ -5590,25 +5337,17 @@ func (m *RemainingEvents) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Grain"); err != nil {
+			if m.Grain, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Grain"); err != nil {
 				return err
 			}
-			m.Grain = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Event"); err != nil {
+			if m.Event, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Event"); err != nil {
 				return err
 			}
-			m.Event = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Count"); err != nil {
+			if m.Count, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Count"); err != nil {
 				return err
 			}
-			m.Count = uint32(varint)
 		case 4:
 			var v int
 			var varint uint64
@@ -5618,19 +5357,13 @@ func (m *RemainingEvents) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Exclusive = bool(v != 0)
 		case 5:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Entity"); err != nil {
+			if m.Entity, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Entity"); err != nil {
 				return err
 			}
-			m.Entity = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 6:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Key"); err != nil {
+			if m.Key, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Key"); err != nil {
 				return err
 			}
-			m.Key = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 7:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Others"); err != nil {
@@ -5717,12 +5450,9 @@ func (m *RemainingEvents) UnmarshalVT(dAtA []byte) (err error) {
 			m.Ids = append(m.Ids, string(dAtA[iNdEx:postIndex]))
 			iNdEx = postIndex
 		case 11:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Owner"); err != nil {
+			if m.Owner, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Owner"); err != nil {
 				return err
 			}
-			m.Owner = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -5747,11 +5477,9 @@ func (m *AppVersion) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Number"); err != nil {
+			if m.Number, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Number"); err != nil {
 				return err
 			}
-			m.Number = uint32(varint)
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "ApplyTime"); err != nil {
@@ -5765,27 +5493,13 @@ func (m *AppVersion) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Author"); err != nil {
+			if m.Author, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Author"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Author = stringValue
-			iNdEx = postIndex
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Source"); err != nil {
+			if m.Source, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Source"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Source = stringValue
-			iNdEx = postIndex
 		case 5:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Spec"); err != nil {
@@ -5799,27 +5513,13 @@ func (m *AppVersion) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 6:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Message"); err != nil {
+			if m.Message, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Message"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Message = stringValue
-			iNdEx = postIndex
 		case 7:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "AuthorName"); err != nil {
+			if m.AuthorName, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "AuthorName"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.AuthorName = stringValue
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -5844,16 +5544,9 @@ func (m *App) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Name = stringValue
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Active"); err != nil {
@@ -5982,11 +5675,9 @@ func (m *App) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			v = int(varint)
 			m.ActorsIncomplete = bool(v != 0)
 		case 18:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ScriptsVersion"); err != nil {
+			if m.ScriptsVersion, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "ScriptsVersion"); err != nil {
 				return err
 			}
-			m.ScriptsVersion = uint32(varint)
 		case 19:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Requests"); err != nil {
@@ -6021,16 +5712,9 @@ func (m *Ownership) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Event"); err != nil {
+			if m.Event, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Event"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Event = stringValue
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Entities"); err != nil {
@@ -6043,27 +5727,13 @@ func (m *Ownership) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			m.Entities = append(m.Entities, stringValue)
 			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Of"); err != nil {
+			if m.Of, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Of"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Of = stringValue
-			iNdEx = postIndex
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "By"); err != nil {
+			if m.By, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "By"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.By = stringValue
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -6099,11 +5769,9 @@ func (m *Backfill) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			m.Features = append(m.Features, stringValue)
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Events"); err != nil {
+			if m.Events, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Events"); err != nil {
 				return err
 			}
-			m.Events = uint64(varint)
 		case 3:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "Fraction")
@@ -6139,27 +5807,13 @@ func (m *Backfill) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			m.Models = append(m.Models, stringValue)
 			iNdEx = postIndex
 		case 6:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Blocked"); err != nil {
+			if m.Blocked, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Blocked"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Blocked = stringValue
-			iNdEx = postIndex
 		case 7:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Remedy"); err != nil {
+			if m.Remedy, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Remedy"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Remedy = stringValue
-			iNdEx = postIndex
 		case 8:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "AwaitedLists"); err != nil {
@@ -6195,49 +5849,21 @@ func (m *Change) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Action"); err != nil {
+			if m.Action, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Action"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Action = stringValue
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Item"); err != nil {
+			if m.Item, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Item"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Item = stringValue
-			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Name = stringValue
-			iNdEx = postIndex
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Detail"); err != nil {
+			if m.Detail, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Detail"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Detail = stringValue
-			iNdEx = postIndex
 		case 5:
 			var v int
 			var varint uint64
@@ -6270,16 +5896,9 @@ func (m *ApplyAppRequest) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Source"); err != nil {
+			if m.Source, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Source"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Source = stringValue
-			iNdEx = postIndex
 		case 2:
 			var v int
 			var varint uint64
@@ -6307,27 +5926,13 @@ func (m *ApplyAppRequest) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			v = uint32(varint)
 			m.ExpectedVersion = &v
 		case 5:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Message"); err != nil {
+			if m.Message, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Message"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Message = stringValue
-			iNdEx = postIndex
 		case 6:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Author"); err != nil {
+			if m.Author, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Author"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Author = stringValue
-			iNdEx = postIndex
 		case 7:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Scripts"); err != nil {
@@ -6436,16 +6041,9 @@ func (m *ModelFile) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Path"); err != nil {
+			if m.Path, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Path"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Path = stringValue
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Data"); err != nil {
@@ -6454,16 +6052,9 @@ func (m *ModelFile) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			m.Data = dAtA[iNdEx:postIndex]
 			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Digest"); err != nil {
+			if m.Digest, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Digest"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Digest = stringValue
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -6488,22 +6079,13 @@ func (m *ApplyAppResponse) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "App"); err != nil {
+			if m.App, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "App"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.App = stringValue
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Version"); err != nil {
+			if m.Version, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Version"); err != nil {
 				return err
 			}
-			m.Version = uint32(varint)
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Changes"); err != nil {
@@ -6574,7 +6156,7 @@ func (m *ListAppsRequest) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "ListAppsRequest")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "ListAppsRequest")
 		if err != nil {
 			return err
 		}
@@ -6637,16 +6219,9 @@ func (m *GetAppRequest) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "App"); err != nil {
+			if m.App, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "App"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.App = stringValue
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -6706,22 +6281,13 @@ func (m *GetAppVersionRequest) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "App"); err != nil {
+			if m.App, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "App"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.App = stringValue
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Version"); err != nil {
+			if m.Version, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Version"); err != nil {
 				return err
 			}
-			m.Version = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -6781,16 +6347,9 @@ func (m *RebuildAppRequest) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "App"); err != nil {
+			if m.App, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "App"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.App = stringValue
-			iNdEx = postIndex
 		case 2:
 			var v int
 			var varint uint64
@@ -6823,11 +6382,9 @@ func (m *RebuildAppResponse) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Version"); err != nil {
+			if m.Version, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Version"); err != nil {
 				return err
 			}
-			m.Version = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -6852,16 +6409,9 @@ func (m *DeleteAppRequest) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "App"); err != nil {
+			if m.App, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "App"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.App = stringValue
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -6879,7 +6429,7 @@ func (m *DeleteAppResponse) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "DeleteAppResponse")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "DeleteAppResponse")
 		if err != nil {
 			return err
 		}
@@ -6909,27 +6459,13 @@ func (m *SendEventsRequest) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "App"); err != nil {
+			if m.App, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "App"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.App = stringValue
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Event"); err != nil {
+			if m.Event, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Event"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Event = stringValue
-			iNdEx = postIndex
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Events"); err != nil {
@@ -6950,16 +6486,9 @@ func (m *SendEventsRequest) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			v = int(varint)
 			m.WaitAll = bool(v != 0)
 		case 5:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "BatchId"); err != nil {
+			if m.BatchId, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "BatchId"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.BatchId = stringValue
-			iNdEx = postIndex
 		case 6:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "FallbackIds"); err != nil {
@@ -6996,16 +6525,9 @@ func (m *SendEventsRequest) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			v = int(varint)
 			m.FromFile = bool(v != 0)
 		case 10:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "ImportId"); err != nil {
+			if m.ImportId, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "ImportId"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.ImportId = stringValue
-			iNdEx = postIndex
 		case 11:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "FalseLabels"); err != nil {
@@ -7050,22 +6572,13 @@ func (m *FalseLabel) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Index"); err != nil {
+			if m.Index, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Index"); err != nil {
 				return err
 			}
-			m.Index = uint32(varint)
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Name = stringValue
-			iNdEx = postIndex
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Time"); err != nil {
@@ -7102,11 +6615,9 @@ func (m *SendEventsResponse) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Accepted"); err != nil {
+			if m.Accepted, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Accepted"); err != nil {
 				return err
 			}
-			m.Accepted = uint32(varint)
 		case 2:
 			if wireType == 0 {
 				var v uint32
@@ -7378,27 +6889,13 @@ func (m *GetFeaturesRequest) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "App"); err != nil {
+			if m.App, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "App"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.App = stringValue
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Entity"); err != nil {
+			if m.Entity, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Entity"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Entity = stringValue
-			iNdEx = postIndex
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Keys"); err != nil {
@@ -7457,11 +6954,9 @@ func (m *GetFeaturesResponse) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Version"); err != nil {
+			if m.Version, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Version"); err != nil {
 				return err
 			}
-			m.Version = uint32(varint)
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Features"); err != nil {
@@ -7507,38 +7002,17 @@ func (m *PreviewEventRequest) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "App"); err != nil {
+			if m.App, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "App"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.App = stringValue
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Event"); err != nil {
+			if m.Event, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Event"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Event = stringValue
-			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Json"); err != nil {
+			if m.Json, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Json"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Json = stringValue
-			iNdEx = postIndex
 		case 4:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Why"); err != nil {
@@ -7551,16 +7025,9 @@ func (m *PreviewEventRequest) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			m.Why = append(m.Why, stringValue)
 			iNdEx = postIndex
 		case 5:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Variant"); err != nil {
+			if m.Variant, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Variant"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Variant = stringValue
-			iNdEx = postIndex
 		case 6:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Object"); err != nil {
@@ -7597,11 +7064,9 @@ func (m *PreviewEventResponse) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Version"); err != nil {
+			if m.Version, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Version"); err != nil {
 				return err
 			}
-			m.Version = uint32(varint)
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Features"); err != nil {
@@ -7683,38 +7148,17 @@ func (m *DeleteEntityRequest) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "App"); err != nil {
+			if m.App, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "App"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.App = stringValue
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Entity"); err != nil {
+			if m.Entity, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Entity"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Entity = stringValue
-			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Key"); err != nil {
+			if m.Key, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Key"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Key = stringValue
-			iNdEx = postIndex
 		case 4:
 			var v int
 			var varint uint64
@@ -7825,11 +7269,9 @@ func (m *DeleteEntityResponse) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Truncated = bool(v != 0)
 		case 9:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Mentions"); err != nil {
+			if m.Mentions, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Mentions"); err != nil {
 				return err
 			}
-			m.Mentions = uint32(varint)
 		case 10:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "CountedBy"); err != nil {
@@ -8003,27 +7445,13 @@ func (m *RemainingActor) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Actor"); err != nil {
+			if m.Actor, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Actor"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Actor = stringValue
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Key"); err != nil {
+			if m.Key, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Key"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Key = stringValue
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -8048,27 +7476,13 @@ func (m *RemainingKey) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Entity"); err != nil {
+			if m.Entity, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Entity"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Entity = stringValue
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Key"); err != nil {
+			if m.Key, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Key"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Key = stringValue
-			iNdEx = postIndex
 		case 3:
 			var v int
 			var varint uint64
@@ -8101,38 +7515,17 @@ func (m *PreviewDeletionRequest) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "App"); err != nil {
+			if m.App, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "App"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.App = stringValue
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Entity"); err != nil {
+			if m.Entity, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Entity"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Entity = stringValue
-			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Key"); err != nil {
+			if m.Key, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Key"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Key = stringValue
-			iNdEx = postIndex
 		case 4:
 			var v int
 			var varint uint64
@@ -8200,33 +7593,17 @@ func (m *RemainingEvents) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Grain"); err != nil {
+			if m.Grain, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Grain"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Grain = stringValue
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Event"); err != nil {
+			if m.Event, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Event"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Event = stringValue
-			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Count"); err != nil {
+			if m.Count, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Count"); err != nil {
 				return err
 			}
-			m.Count = uint32(varint)
 		case 4:
 			var v int
 			var varint uint64
@@ -8236,27 +7613,13 @@ func (m *RemainingEvents) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Exclusive = bool(v != 0)
 		case 5:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Entity"); err != nil {
+			if m.Entity, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Entity"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Entity = stringValue
-			iNdEx = postIndex
 		case 6:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Key"); err != nil {
+			if m.Key, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Key"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Key = stringValue
-			iNdEx = postIndex
 		case 7:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Others"); err != nil {
@@ -8351,16 +7714,9 @@ func (m *RemainingEvents) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			m.Ids = append(m.Ids, stringValue)
 			iNdEx = postIndex
 		case 11:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Owner"); err != nil {
+			if m.Owner, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Owner"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Owner = stringValue
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err

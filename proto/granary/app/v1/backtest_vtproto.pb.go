@@ -49,11 +49,7 @@ func (m *BacktestAppRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.NoEstimate {
 		i--
-		if m.NoEstimate {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x50
 	}
@@ -69,21 +65,13 @@ func (m *BacktestAppRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.WithEdited {
 		i--
-		if m.WithEdited {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x40
 	}
 	if m.WithChanged {
 		i--
-		if m.WithChanged {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x38
 	}
@@ -560,11 +548,7 @@ func (m *BacktestReport) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Monthly {
 		i--
-		if m.Monthly {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x1
 		i--
@@ -1370,11 +1354,7 @@ func (m *BacktestRule) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Shadow {
 		i--
-		if m.Shadow {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x18
 	}
@@ -2225,12 +2205,9 @@ func (m *BacktestAppRequest) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Source"); err != nil {
+			if m.Source, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Source"); err != nil {
 				return err
 			}
-			m.Source = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Files"); err != nil {
@@ -2242,19 +2219,13 @@ func (m *BacktestAppRequest) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Event"); err != nil {
+			if m.Event, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Event"); err != nil {
 				return err
 			}
-			m.Event = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Label"); err != nil {
+			if m.Label, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Label"); err != nil {
 				return err
 			}
-			m.Label = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 5:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "From"); err != nil {
@@ -2339,17 +2310,13 @@ func (m *BacktestAppResponse) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Read"); err != nil {
+			if m.Read, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Read"); err != nil {
 				return err
 			}
-			m.Read = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Tested"); err != nil {
+			if m.Tested, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Tested"); err != nil {
 				return err
 			}
-			m.Tested = uint64(varint)
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Changed"); err != nil {
@@ -2373,11 +2340,9 @@ func (m *BacktestAppResponse) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Steps"); err != nil {
+			if m.Steps, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Steps"); err != nil {
 				return err
 			}
-			m.Steps = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -2402,12 +2367,9 @@ func (m *ChangedDecision) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Id"); err != nil {
+			if m.Id, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Id"); err != nil {
 				return err
 			}
-			m.Id = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Time"); err != nil {
@@ -2421,33 +2383,21 @@ func (m *ChangedDecision) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "ActualOutcome"); err != nil {
+			if m.ActualOutcome, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "ActualOutcome"); err != nil {
 				return err
 			}
-			m.ActualOutcome = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "ActualRule"); err != nil {
+			if m.ActualRule, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "ActualRule"); err != nil {
 				return err
 			}
-			m.ActualRule = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 5:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Outcome"); err != nil {
+			if m.Outcome, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Outcome"); err != nil {
 				return err
 			}
-			m.Outcome = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 6:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Rule"); err != nil {
+			if m.Rule, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Rule"); err != nil {
 				return err
 			}
-			m.Rule = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 7:
 			var v int
 			var varint uint64
@@ -2458,26 +2408,17 @@ func (m *ChangedDecision) UnmarshalVT(dAtA []byte) (err error) {
 			b := bool(v != 0)
 			m.Label = &b
 		case 8:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Json"); err != nil {
+			if m.Json, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Json"); err != nil {
 				return err
 			}
-			m.Json = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 9:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "ActiveOutcome"); err != nil {
+			if m.ActiveOutcome, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "ActiveOutcome"); err != nil {
 				return err
 			}
-			m.ActiveOutcome = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 10:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "ActiveRule"); err != nil {
+			if m.ActiveRule, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "ActiveRule"); err != nil {
 				return err
 			}
-			m.ActiveRule = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 11:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "EditCause"); err != nil {
@@ -2526,29 +2467,21 @@ func (m *Tally) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Events"); err != nil {
+			if m.Events, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Events"); err != nil {
 				return err
 			}
-			m.Events = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Positive"); err != nil {
+			if m.Positive, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Positive"); err != nil {
 				return err
 			}
-			m.Positive = uint64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Negative"); err != nil {
+			if m.Negative, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Negative"); err != nil {
 				return err
 			}
-			m.Negative = uint64(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Unlabelled"); err != nil {
+			if m.Unlabelled, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Unlabelled"); err != nil {
 				return err
 			}
-			m.Unlabelled = uint64(varint)
 		case 5:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Money"); err != nil {
@@ -2560,11 +2493,9 @@ func (m *Tally) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Young"); err != nil {
+			if m.Young, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Young"); err != nil {
 				return err
 			}
-			m.Young = uint64(varint)
 		case 7:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "YoungPositive")
@@ -2600,18 +2531,13 @@ func (m *TallyMoney) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Currency"); err != nil {
+			if m.Currency, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Currency"); err != nil {
 				return err
 			}
-			m.Currency = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Events"); err != nil {
+			if m.Events, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Events"); err != nil {
 				return err
 			}
-			m.Events = uint64(varint)
 		case 3:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "Positive")
@@ -2691,26 +2617,17 @@ func (m *Cause) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Kind"); err != nil {
+			if m.Kind, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Kind"); err != nil {
 				return err
 			}
-			m.Kind = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Reason"); err != nil {
+			if m.Reason, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Reason"); err != nil {
 				return err
 			}
-			m.Reason = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -2735,33 +2652,21 @@ func (m *BacktestReport) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "App"); err != nil {
+			if m.App, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "App"); err != nil {
 				return err
 			}
-			m.App = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Event"); err != nil {
+			if m.Event, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Event"); err != nil {
 				return err
 			}
-			m.Event = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Label"); err != nil {
+			if m.Label, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Label"); err != nil {
 				return err
 			}
-			m.Label = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Otherwise"); err != nil {
+			if m.Otherwise, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Otherwise"); err != nil {
 				return err
 			}
-			m.Otherwise = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 5:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "FirstTime"); err != nil {
@@ -2870,11 +2775,9 @@ func (m *BacktestReport) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 15:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ActiveVersion"); err != nil {
+			if m.ActiveVersion, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "ActiveVersion"); err != nil {
 				return err
 			}
-			m.ActiveVersion = uint32(varint)
 		case 16:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "EditChanges"); err != nil {
@@ -2896,19 +2799,13 @@ func (m *BacktestReport) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 18:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "AmountField"); err != nil {
+			if m.AmountField, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "AmountField"); err != nil {
 				return err
 			}
-			m.AmountField = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 19:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "CurrencyField"); err != nil {
+			if m.CurrencyField, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "CurrencyField"); err != nil {
 				return err
 			}
-			m.CurrencyField = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 20:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Money"); err != nil {
@@ -2920,19 +2817,13 @@ func (m *BacktestReport) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 21:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Summary"); err != nil {
+			if m.Summary, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Summary"); err != nil {
 				return err
 			}
-			m.Summary = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 22:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Estimate"); err != nil {
+			if m.Estimate, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Estimate"); err != nil {
 				return err
 			}
-			m.Estimate = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 23:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "EstimatedMoney"); err != nil {
@@ -3002,12 +2893,9 @@ func (m *BacktestGain) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Currency"); err != nil {
+			if m.Currency, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Currency"); err != nil {
 				return err
 			}
-			m.Currency = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "Gain")
@@ -3042,23 +2930,17 @@ func (m *BacktestGain) UnmarshalVT(dAtA []byte) (err error) {
 			iNdEx += 8
 			m.High = float64(math.Float64frombits(v))
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Events"); err != nil {
+			if m.Events, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Events"); err != nil {
 				return err
 			}
-			m.Events = uint64(varint)
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Estimated"); err != nil {
+			if m.Estimated, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Estimated"); err != nil {
 				return err
 			}
-			m.Estimated = uint64(varint)
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Unknown"); err != nil {
+			if m.Unknown, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Unknown"); err != nil {
 				return err
 			}
-			m.Unknown = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3083,33 +2965,21 @@ func (m *CostCurve) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Rule"); err != nil {
+			if m.Rule, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Rule"); err != nil {
 				return err
 			}
-			m.Rule = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Model"); err != nil {
+			if m.Model, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Model"); err != nil {
 				return err
 			}
-			m.Model = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Outcome"); err != nil {
+			if m.Outcome, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Outcome"); err != nil {
 				return err
 			}
-			m.Outcome = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Currency"); err != nil {
+			if m.Currency, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Currency"); err != nil {
 				return err
 			}
-			m.Currency = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 5:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "Current")
@@ -3222,19 +3092,13 @@ func (m *BacktestMoney) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Decisions"); err != nil {
+			if m.Decisions, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Decisions"); err != nil {
 				return err
 			}
-			m.Decisions = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Currency"); err != nil {
+			if m.Currency, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Currency"); err != nil {
 				return err
 			}
-			m.Currency = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "Caught")
@@ -3314,19 +3178,13 @@ func (m *BacktestDifference) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "FromOutcome"); err != nil {
+			if m.FromOutcome, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "FromOutcome"); err != nil {
 				return err
 			}
-			m.FromOutcome = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "ToOutcome"); err != nil {
+			if m.ToOutcome, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "ToOutcome"); err != nil {
 				return err
 			}
-			m.ToOutcome = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Cause"); err != nil {
@@ -3435,12 +3293,9 @@ func (m *BacktestOutcome) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Tested"); err != nil {
@@ -3513,19 +3368,13 @@ func (m *BacktestRule) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Outcome"); err != nil {
+			if m.Outcome, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Outcome"); err != nil {
 				return err
 			}
-			m.Outcome = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
 			var v int
 			var varint uint64
@@ -3559,17 +3408,13 @@ func (m *BacktestRule) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Matched"); err != nil {
+			if m.Matched, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Matched"); err != nil {
 				return err
 			}
-			m.Matched = uint64(varint)
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Failed"); err != nil {
+			if m.Failed, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Failed"); err != nil {
 				return err
 			}
-			m.Failed = uint64(varint)
 		case 8:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Active"); err != nil {
@@ -3583,11 +3428,9 @@ func (m *BacktestRule) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 9:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Untrained"); err != nil {
+			if m.Untrained, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Untrained"); err != nil {
 				return err
 			}
-			m.Untrained = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3612,19 +3455,13 @@ func (m *BacktestChange) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "ActualOutcome"); err != nil {
+			if m.ActualOutcome, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "ActualOutcome"); err != nil {
 				return err
 			}
-			m.ActualOutcome = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Outcome"); err != nil {
+			if m.Outcome, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Outcome"); err != nil {
 				return err
 			}
-			m.Outcome = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Events"); err != nil {
@@ -3668,25 +3505,17 @@ func (m *BacktestModel) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Source"); err != nil {
+			if m.Source, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Source"); err != nil {
 				return err
 			}
-			m.Source = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Scored"); err != nil {
+			if m.Scored, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Scored"); err != nil {
 				return err
 			}
-			m.Scored = uint64(varint)
 		case 4:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Measured"); err != nil {
@@ -3712,11 +3541,9 @@ func (m *BacktestModel) UnmarshalVT(dAtA []byte) (err error) {
 			v2 := float64(math.Float64frombits(v))
 			m.AveragePrecision = &v2
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Trained"); err != nil {
+			if m.Trained, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Trained"); err != nil {
 				return err
 			}
-			m.Trained = uint64(varint)
 		case 7:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Thresholds"); err != nil {

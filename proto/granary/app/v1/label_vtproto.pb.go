@@ -170,19 +170,13 @@ func (m *MatchLabelsRequest) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "App"); err != nil {
+			if m.App, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "App"); err != nil {
 				return err
 			}
-			m.App = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Label"); err != nil {
+			if m.Label, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Label"); err != nil {
 				return err
 			}
-			m.Label = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Ids"); err != nil {

@@ -49,11 +49,7 @@ func (m *ChangeListsRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Shorten {
 		i--
-		if m.Shorten {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x30
 	}
@@ -271,11 +267,7 @@ func (m *ListEntry) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Unused {
 		i--
-		if m.Unused {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x28
 	}
@@ -291,11 +283,7 @@ func (m *ListEntry) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Blocked {
 		i--
-		if m.Blocked {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x18
 	}
@@ -493,11 +481,7 @@ func (m *ReplaceListRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.More {
 		i--
-		if m.More {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x20
 	}
@@ -986,19 +970,13 @@ func (m *ChangeListsRequest) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "App"); err != nil {
+			if m.App, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "App"); err != nil {
 				return err
 			}
-			m.App = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Keys"); err != nil {
@@ -1007,11 +985,9 @@ func (m *ChangeListsRequest) UnmarshalVT(dAtA []byte) (err error) {
 			m.Keys = append(m.Keys, string(dAtA[iNdEx:postIndex]))
 			iNdEx = postIndex
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Action"); err != nil {
+			if m.Action, iNdEx, err = decode.Int[ListAction](dAtA, iNdEx, wireType, "Action"); err != nil {
 				return err
 			}
-			m.Action = ListAction(varint)
 		case 5:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Duration"); err != nil {
@@ -1056,17 +1032,13 @@ func (m *ChangeListsResponse) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Changed"); err != nil {
+			if m.Changed, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Changed"); err != nil {
 				return err
 			}
-			m.Changed = uint32(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Kept"); err != nil {
+			if m.Kept, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Kept"); err != nil {
 				return err
 			}
-			m.Kept = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1091,39 +1063,25 @@ func (m *GetListsRequest) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "App"); err != nil {
+			if m.App, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "App"); err != nil {
 				return err
 			}
-			m.App = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "PageSize"); err != nil {
+			if m.PageSize, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "PageSize"); err != nil {
 				return err
 			}
-			m.PageSize = uint32(varint)
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "PageToken"); err != nil {
+			if m.PageToken, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "PageToken"); err != nil {
 				return err
 			}
-			m.PageToken = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 5:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "KeyPrefix"); err != nil {
+			if m.KeyPrefix, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "KeyPrefix"); err != nil {
 				return err
 			}
-			m.KeyPrefix = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1158,12 +1116,9 @@ func (m *GetListsResponse) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "NextPageToken"); err != nil {
+			if m.NextPageToken, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "NextPageToken"); err != nil {
 				return err
 			}
-			m.NextPageToken = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1188,19 +1143,13 @@ func (m *ListEntry) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Key"); err != nil {
+			if m.Key, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Key"); err != nil {
 				return err
 			}
-			m.Key = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
 			var v int
 			var varint uint64
@@ -1253,19 +1202,13 @@ func (m *ListRow) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Key"); err != nil {
+			if m.Key, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Key"); err != nil {
 				return err
 			}
-			m.Key = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Json"); err != nil {
+			if m.Json, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Json"); err != nil {
 				return err
 			}
-			m.Json = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1290,19 +1233,13 @@ func (m *EditListRequest) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "App"); err != nil {
+			if m.App, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "App"); err != nil {
 				return err
 			}
-			m.App = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "List"); err != nil {
+			if m.List, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "List"); err != nil {
 				return err
 			}
-			m.List = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Add"); err != nil {
@@ -1344,17 +1281,13 @@ func (m *EditListResponse) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Changed"); err != nil {
+			if m.Changed, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Changed"); err != nil {
 				return err
 			}
-			m.Changed = uint32(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Size"); err != nil {
+			if m.Size, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Size"); err != nil {
 				return err
 			}
-			m.Size = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1379,19 +1312,13 @@ func (m *ReplaceListRequest) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "App"); err != nil {
+			if m.App, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "App"); err != nil {
 				return err
 			}
-			m.App = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "List"); err != nil {
+			if m.List, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "List"); err != nil {
 				return err
 			}
-			m.List = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Rows"); err != nil {
@@ -1411,12 +1338,9 @@ func (m *ReplaceListRequest) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.More = bool(v != 0)
 		case 5:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "UploadToken"); err != nil {
+			if m.UploadToken, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "UploadToken"); err != nil {
 				return err
 			}
-			m.UploadToken = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1441,18 +1365,13 @@ func (m *ReplaceListResponse) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "UploadToken"); err != nil {
+			if m.UploadToken, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "UploadToken"); err != nil {
 				return err
 			}
-			m.UploadToken = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Size"); err != nil {
+			if m.Size, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Size"); err != nil {
 				return err
 			}
-			m.Size = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1477,39 +1396,25 @@ func (m *GetListRowsRequest) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "App"); err != nil {
+			if m.App, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "App"); err != nil {
 				return err
 			}
-			m.App = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "List"); err != nil {
+			if m.List, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "List"); err != nil {
 				return err
 			}
-			m.List = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "PageSize"); err != nil {
+			if m.PageSize, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "PageSize"); err != nil {
 				return err
 			}
-			m.PageSize = uint32(varint)
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "PageToken"); err != nil {
+			if m.PageToken, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "PageToken"); err != nil {
 				return err
 			}
-			m.PageToken = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 5:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Find"); err != nil {
+			if m.Find, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Find"); err != nil {
 				return err
 			}
-			m.Find = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1544,18 +1449,13 @@ func (m *GetListRowsResponse) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "NextPageToken"); err != nil {
+			if m.NextPageToken, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "NextPageToken"); err != nil {
 				return err
 			}
-			m.NextPageToken = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Size"); err != nil {
+			if m.Size, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Size"); err != nil {
 				return err
 			}
-			m.Size = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err

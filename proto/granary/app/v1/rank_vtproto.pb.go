@@ -60,11 +60,7 @@ func (m *RankRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Fresh {
 		i--
-		if m.Fresh {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x28
 	}
@@ -126,11 +122,7 @@ func (m *RankResponse) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Duplicate {
 		i--
-		if m.Duplicate {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x10
 	}
@@ -214,11 +206,7 @@ func (m *Ranking) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Fallback {
 		i--
-		if m.Fallback {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x38
 	}
@@ -301,11 +289,7 @@ func (m *RankedItem) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Pinned {
 		i--
-		if m.Pinned {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x40
 	}
@@ -330,11 +314,7 @@ func (m *RankedItem) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Explored {
 		i--
-		if m.Explored {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x28
 	}
@@ -451,11 +431,7 @@ func (m *Experiment) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.UnitsEstimated {
 		i--
-		if m.UnitsEstimated {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x38
 	}
@@ -480,11 +456,7 @@ func (m *Experiment) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Active {
 		i--
-		if m.Active {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x20
 	}
@@ -715,11 +687,7 @@ func (m *VariantAmount) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.AnyCurrency {
 		i--
-		if m.AnyCurrency {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x30
 	}
@@ -1174,33 +1142,21 @@ func (m *RankRequest) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "App"); err != nil {
+			if m.App, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "App"); err != nil {
 				return err
 			}
-			m.App = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Event"); err != nil {
+			if m.Event, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Event"); err != nil {
 				return err
 			}
-			m.Event = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Json"); err != nil {
+			if m.Json, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Json"); err != nil {
 				return err
 			}
-			m.Json = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "RequestId"); err != nil {
+			if m.RequestId, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "RequestId"); err != nil {
 				return err
 			}
-			m.RequestId = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 5:
 			var v int
 			var varint uint64
@@ -1288,19 +1244,13 @@ func (m *Ranking) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Id"); err != nil {
+			if m.Id, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Id"); err != nil {
 				return err
 			}
-			m.Id = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Variant"); err != nil {
+			if m.Variant, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Variant"); err != nil {
 				return err
 			}
-			m.Variant = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Items"); err != nil {
@@ -1312,11 +1262,9 @@ func (m *Ranking) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Version"); err != nil {
+			if m.Version, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Version"); err != nil {
 				return err
 			}
-			m.Version = uint32(varint)
 		case 5:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Unavailable"); err != nil {
@@ -1340,17 +1288,13 @@ func (m *Ranking) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Fallback = bool(v != 0)
 		case 8:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Candidates"); err != nil {
+			if m.Candidates, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Candidates"); err != nil {
 				return err
 			}
-			m.Candidates = uint32(varint)
 		case 9:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Filtered"); err != nil {
+			if m.Filtered, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Filtered"); err != nil {
 				return err
 			}
-			m.Filtered = uint32(varint)
 		case 10:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Features"); err != nil {
@@ -1359,18 +1303,13 @@ func (m *Ranking) UnmarshalVT(dAtA []byte) (err error) {
 			m.Features = append(m.Features, string(dAtA[iNdEx:postIndex]))
 			iNdEx = postIndex
 		case 11:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Offset"); err != nil {
+			if m.Offset, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Offset"); err != nil {
 				return err
 			}
-			m.Offset = uint32(varint)
 		case 12:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "NextPageToken"); err != nil {
+			if m.NextPageToken, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "NextPageToken"); err != nil {
 				return err
 			}
-			m.NextPageToken = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 13:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Ignored"); err != nil {
@@ -1402,12 +1341,9 @@ func (m *RankedItem) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Key"); err != nil {
+			if m.Key, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Key"); err != nil {
 				return err
 			}
-			m.Key = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "Score")
@@ -1421,12 +1357,9 @@ func (m *RankedItem) UnmarshalVT(dAtA []byte) (err error) {
 			v2 := float64(math.Float64frombits(v))
 			m.Score = &v2
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Source"); err != nil {
+			if m.Source, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Source"); err != nil {
 				return err
 			}
-			m.Source = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "SourceScore")
@@ -1521,12 +1454,9 @@ func (m *MissingItem) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Key"); err != nil {
+			if m.Key, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Key"); err != nil {
 				return err
 			}
-			m.Key = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Reasons"); err != nil {
@@ -1570,24 +1500,17 @@ func (m *Experiment) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Event"); err != nil {
+			if m.Event, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Event"); err != nil {
 				return err
 			}
-			m.Event = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "FirstVersion"); err != nil {
+			if m.FirstVersion, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "FirstVersion"); err != nil {
 				return err
 			}
-			m.FirstVersion = uint32(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "LastVersion"); err != nil {
+			if m.LastVersion, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "LastVersion"); err != nil {
 				return err
 			}
-			m.LastVersion = uint32(varint)
 		case 4:
 			var v int
 			var varint uint64
@@ -1597,12 +1520,9 @@ func (m *Experiment) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Active = bool(v != 0)
 		case 5:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Split"); err != nil {
+			if m.Split, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Split"); err != nil {
 				return err
 			}
-			m.Split = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 6:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Variants"); err != nil {
@@ -1622,12 +1542,9 @@ func (m *Experiment) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.UnitsEstimated = bool(v != 0)
 		case 8:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Id"); err != nil {
+			if m.Id, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Id"); err != nil {
 				return err
 			}
-			m.Id = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1652,42 +1569,29 @@ func (m *VariantStats) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Lists"); err != nil {
+			if m.Lists, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Lists"); err != nil {
 				return err
 			}
-			m.Lists = int64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Items"); err != nil {
+			if m.Items, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Items"); err != nil {
 				return err
 			}
-			m.Items = int64(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Fallbacks"); err != nil {
+			if m.Fallbacks, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Fallbacks"); err != nil {
 				return err
 			}
-			m.Fallbacks = int64(varint)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Degraded"); err != nil {
+			if m.Degraded, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Degraded"); err != nil {
 				return err
 			}
-			m.Degraded = int64(varint)
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Failed"); err != nil {
+			if m.Failed, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Failed"); err != nil {
 				return err
 			}
-			m.Failed = int64(varint)
 		case 7:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Rates"); err != nil {
@@ -1741,18 +1645,13 @@ func (m *VariantRate) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Label"); err != nil {
+			if m.Label, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Label"); err != nil {
 				return err
 			}
-			m.Label = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Positives"); err != nil {
+			if m.Positives, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Positives"); err != nil {
 				return err
 			}
-			m.Positives = int64(varint)
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Rate"); err != nil {
@@ -1778,12 +1677,9 @@ func (m *VariantRate) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 5:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Verdict"); err != nil {
+			if m.Verdict, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Verdict"); err != nil {
 				return err
 			}
-			m.Verdict = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 6:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "PerUnit"); err != nil {
@@ -1879,19 +1775,13 @@ func (m *VariantAmount) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Verdict"); err != nil {
+			if m.Verdict, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Verdict"); err != nil {
 				return err
 			}
-			m.Verdict = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 5:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Currency"); err != nil {
+			if m.Currency, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Currency"); err != nil {
 				return err
 			}
-			m.Currency = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 6:
 			var v int
 			var varint uint64
@@ -1982,49 +1872,21 @@ func (m *RankRequest) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "App"); err != nil {
+			if m.App, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "App"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.App = stringValue
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Event"); err != nil {
+			if m.Event, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Event"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Event = stringValue
-			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Json"); err != nil {
+			if m.Json, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Json"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Json = stringValue
-			iNdEx = postIndex
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "RequestId"); err != nil {
+			if m.RequestId, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "RequestId"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.RequestId = stringValue
-			iNdEx = postIndex
 		case 5:
 			var v int
 			var varint uint64
@@ -2112,27 +1974,13 @@ func (m *Ranking) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Id"); err != nil {
+			if m.Id, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Id"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Id = stringValue
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Variant"); err != nil {
+			if m.Variant, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Variant"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Variant = stringValue
-			iNdEx = postIndex
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Items"); err != nil {
@@ -2144,11 +1992,9 @@ func (m *Ranking) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Version"); err != nil {
+			if m.Version, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Version"); err != nil {
 				return err
 			}
-			m.Version = uint32(varint)
 		case 5:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Unavailable"); err != nil {
@@ -2180,17 +2026,13 @@ func (m *Ranking) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Fallback = bool(v != 0)
 		case 8:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Candidates"); err != nil {
+			if m.Candidates, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Candidates"); err != nil {
 				return err
 			}
-			m.Candidates = uint32(varint)
 		case 9:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Filtered"); err != nil {
+			if m.Filtered, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Filtered"); err != nil {
 				return err
 			}
-			m.Filtered = uint32(varint)
 		case 10:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Features"); err != nil {
@@ -2203,22 +2045,13 @@ func (m *Ranking) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			m.Features = append(m.Features, stringValue)
 			iNdEx = postIndex
 		case 11:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Offset"); err != nil {
+			if m.Offset, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Offset"); err != nil {
 				return err
 			}
-			m.Offset = uint32(varint)
 		case 12:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "NextPageToken"); err != nil {
+			if m.NextPageToken, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "NextPageToken"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.NextPageToken = stringValue
-			iNdEx = postIndex
 		case 13:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Ignored"); err != nil {
@@ -2254,16 +2087,9 @@ func (m *RankedItem) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Key"); err != nil {
+			if m.Key, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Key"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Key = stringValue
-			iNdEx = postIndex
 		case 2:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "Score")
@@ -2277,16 +2103,9 @@ func (m *RankedItem) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			v2 := float64(math.Float64frombits(v))
 			m.Score = &v2
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Source"); err != nil {
+			if m.Source, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Source"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Source = stringValue
-			iNdEx = postIndex
 		case 4:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "SourceScore")
@@ -2381,16 +2200,9 @@ func (m *MissingItem) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Key"); err != nil {
+			if m.Key, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Key"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Key = stringValue
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Reasons"); err != nil {
@@ -2438,28 +2250,17 @@ func (m *Experiment) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Event"); err != nil {
+			if m.Event, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Event"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Event = stringValue
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "FirstVersion"); err != nil {
+			if m.FirstVersion, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "FirstVersion"); err != nil {
 				return err
 			}
-			m.FirstVersion = uint32(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "LastVersion"); err != nil {
+			if m.LastVersion, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "LastVersion"); err != nil {
 				return err
 			}
-			m.LastVersion = uint32(varint)
 		case 4:
 			var v int
 			var varint uint64
@@ -2469,16 +2270,9 @@ func (m *Experiment) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Active = bool(v != 0)
 		case 5:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Split"); err != nil {
+			if m.Split, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Split"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Split = stringValue
-			iNdEx = postIndex
 		case 6:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Variants"); err != nil {
@@ -2498,16 +2292,9 @@ func (m *Experiment) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			v = int(varint)
 			m.UnitsEstimated = bool(v != 0)
 		case 8:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Id"); err != nil {
+			if m.Id, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Id"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Id = stringValue
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -2532,46 +2319,29 @@ func (m *VariantStats) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Name = stringValue
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Lists"); err != nil {
+			if m.Lists, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Lists"); err != nil {
 				return err
 			}
-			m.Lists = int64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Items"); err != nil {
+			if m.Items, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Items"); err != nil {
 				return err
 			}
-			m.Items = int64(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Fallbacks"); err != nil {
+			if m.Fallbacks, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Fallbacks"); err != nil {
 				return err
 			}
-			m.Fallbacks = int64(varint)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Degraded"); err != nil {
+			if m.Degraded, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Degraded"); err != nil {
 				return err
 			}
-			m.Degraded = int64(varint)
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Failed"); err != nil {
+			if m.Failed, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Failed"); err != nil {
 				return err
 			}
-			m.Failed = int64(varint)
 		case 7:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Rates"); err != nil {
@@ -2625,22 +2395,13 @@ func (m *VariantRate) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Label"); err != nil {
+			if m.Label, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Label"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Label = stringValue
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Positives"); err != nil {
+			if m.Positives, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Positives"); err != nil {
 				return err
 			}
-			m.Positives = int64(varint)
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Rate"); err != nil {
@@ -2666,16 +2427,9 @@ func (m *VariantRate) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 5:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Verdict"); err != nil {
+			if m.Verdict, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Verdict"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Verdict = stringValue
-			iNdEx = postIndex
 		case 6:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "PerUnit"); err != nil {
@@ -2771,27 +2525,13 @@ func (m *VariantAmount) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Verdict"); err != nil {
+			if m.Verdict, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Verdict"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Verdict = stringValue
-			iNdEx = postIndex
 		case 5:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Currency"); err != nil {
+			if m.Currency, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Currency"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Currency = stringValue
-			iNdEx = postIndex
 		case 6:
 			var v int
 			var varint uint64

@@ -77,11 +77,7 @@ func (m *Spec) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Folds {
 		i--
-		if m.Folds {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x78
 	}
@@ -111,11 +107,7 @@ func (m *Spec) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Extended {
 		i--
-		if m.Extended {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x50
 	}
@@ -466,11 +458,7 @@ func (m *ActorMethod) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Open {
 		i--
-		if m.Open {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x20
 	}
@@ -822,11 +810,7 @@ func (m *Field) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Required {
 		i--
-		if m.Required {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x20
 	}
@@ -917,21 +901,13 @@ func (m *EventSpec) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Replaces {
 		i--
-		if m.Replaces {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x48
 	}
 	if m.StoreDeclared {
 		i--
-		if m.StoreDeclared {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x40
 	}
@@ -944,11 +920,7 @@ func (m *EventSpec) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Implicit {
 		i--
-		if m.Implicit {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x30
 	}
@@ -1323,11 +1295,7 @@ func (m *Feature) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Score {
 		i--
-		if m.Score {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x1
 		i--
@@ -1335,11 +1303,7 @@ func (m *Feature) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Decided {
 		i--
-		if m.Decided {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x1
 		i--
@@ -1365,11 +1329,7 @@ func (m *Feature) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Delisting {
 		i--
-		if m.Delisting {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x1
 		i--
@@ -1377,11 +1337,7 @@ func (m *Feature) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Whole {
 		i--
-		if m.Whole {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x1
 		i--
@@ -1398,11 +1354,7 @@ func (m *Feature) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Damped {
 		i--
-		if m.Damped {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x78
 	}
@@ -1594,21 +1546,13 @@ func (m *LabelSpec) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Fact {
 		i--
-		if m.Fact {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x38
 	}
 	if m.Running {
 		i--
-		if m.Running {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x30
 	}
@@ -1619,11 +1563,7 @@ func (m *LabelSpec) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.OtherwiseFalse {
 		i--
-		if m.OtherwiseFalse {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x20
 	}
@@ -1758,11 +1698,7 @@ func (m *ModelSpec) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.AllInputs {
 		i--
-		if m.AllInputs {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x40
 	}
@@ -1777,11 +1713,7 @@ func (m *ModelSpec) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Shadow {
 		i--
-		if m.Shadow {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x30
 	}
@@ -1884,11 +1816,7 @@ func (m *DecideSpec) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.HasStops {
 		i--
-		if m.HasStops {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x38
 	}
@@ -2022,11 +1950,7 @@ func (m *RuleSpec) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Shadow {
 		i--
-		if m.Shadow {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x20
 	}
@@ -2394,21 +2318,13 @@ func (m *ListSpec) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.IgnoreCase {
 		i--
-		if m.IgnoreCase {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x18
 	}
 	if m.Cidr {
 		i--
-		if m.Cidr {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x10
 	}
@@ -2774,11 +2690,7 @@ func (m *RankSource) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Ascending {
 		i--
-		if m.Ascending {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x28
 	}
@@ -2791,11 +2703,7 @@ func (m *RankSource) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Current {
 		i--
-		if m.Current {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x18
 	}
@@ -4178,12 +4086,9 @@ func (m *Spec) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "App"); err != nil {
+			if m.App, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "App"); err != nil {
 				return err
 			}
-			m.App = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Events"); err != nil {
@@ -4245,11 +4150,9 @@ func (m *Spec) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 8:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Edition"); err != nil {
+			if m.Edition, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Edition"); err != nil {
 				return err
 			}
-			m.Edition = uint32(varint)
 		case 9:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Lists"); err != nil {
@@ -4340,25 +4243,17 @@ func (m *EndpointSpec) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Url"); err != nil {
+			if m.Url, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Url"); err != nil {
 				return err
 			}
-			m.Url = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "TimeoutMicros"); err != nil {
+			if m.TimeoutMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "TimeoutMicros"); err != nil {
 				return err
 			}
-			m.TimeoutMicros = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -4383,26 +4278,17 @@ func (m *ActorSpec) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "File"); err != nil {
+			if m.File, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "File"); err != nil {
 				return err
 			}
-			m.File = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Script"); err != nil {
+			if m.Script, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Script"); err != nil {
 				return err
 			}
-			m.Script = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "State"); err != nil {
@@ -4414,11 +4300,9 @@ func (m *ActorSpec) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "TtlMicros"); err != nil {
+			if m.TtlMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "TtlMicros"); err != nil {
 				return err
 			}
-			m.TtlMicros = int64(varint)
 		case 6:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Methods"); err != nil {
@@ -4463,19 +4347,13 @@ func (m *ActorEvent) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "KeyField"); err != nil {
+			if m.KeyField, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "KeyField"); err != nil {
 				return err
 			}
-			m.KeyField = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -4500,19 +4378,13 @@ func (m *StateMember) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Json"); err != nil {
+			if m.Json, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Json"); err != nil {
 				return err
 			}
-			m.Json = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -4537,12 +4409,9 @@ func (m *ActorMethod) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Required"); err != nil {
@@ -4589,26 +4458,17 @@ func (m *SourceSpec) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Verify"); err != nil {
+			if m.Verify, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Verify"); err != nil {
 				return err
 			}
-			m.Verify = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Each"); err != nil {
+			if m.Each, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Each"); err != nil {
 				return err
 			}
-			m.Each = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "By"); err != nil {
@@ -4644,12 +4504,9 @@ func (m *SourceSpec) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 7:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Where"); err != nil {
+			if m.Where, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Where"); err != nil {
 				return err
 			}
-			m.Where = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 8:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Hmac"); err != nil {
@@ -4686,54 +4543,33 @@ func (m *HmacScheme) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Header"); err != nil {
+			if m.Header, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Header"); err != nil {
 				return err
 			}
-			m.Header = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Prefix"); err != nil {
+			if m.Prefix, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Prefix"); err != nil {
 				return err
 			}
-			m.Prefix = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Encoding"); err != nil {
+			if m.Encoding, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Encoding"); err != nil {
 				return err
 			}
-			m.Encoding = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Signs"); err != nil {
+			if m.Signs, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Signs"); err != nil {
 				return err
 			}
-			m.Signs = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 5:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "TimestampHeader"); err != nil {
+			if m.TimestampHeader, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "TimestampHeader"); err != nil {
 				return err
 			}
-			m.TimestampHeader = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 6:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "TimestampPrefix"); err != nil {
+			if m.TimestampPrefix, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "TimestampPrefix"); err != nil {
 				return err
 			}
-			m.TimestampPrefix = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 7:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "SecretEncoding"); err != nil {
+			if m.SecretEncoding, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "SecretEncoding"); err != nil {
 				return err
 			}
-			m.SecretEncoding = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -4765,12 +4601,9 @@ func (m *Locator) UnmarshalVT(dAtA []byte) (err error) {
 			m.Paths = append(m.Paths, string(dAtA[iNdEx:postIndex]))
 			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Header"); err != nil {
+			if m.Header, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Header"); err != nil {
 				return err
 			}
-			m.Header = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -4795,12 +4628,9 @@ func (m *SourceRoute) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Events"); err != nil {
@@ -4832,18 +4662,13 @@ func (m *Field) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Type"); err != nil {
+			if m.Type, iNdEx, err = decode.Int[Type](dAtA, iNdEx, wireType, "Type"); err != nil {
 				return err
 			}
-			m.Type = Type(varint)
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "From"); err != nil {
@@ -4860,18 +4685,13 @@ func (m *Field) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Required = bool(v != 0)
 		case 5:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Value"); err != nil {
+			if m.Value, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Value"); err != nil {
 				return err
 			}
-			m.Value = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Element"); err != nil {
+			if m.Element, iNdEx, err = decode.Int[Type](dAtA, iNdEx, wireType, "Element"); err != nil {
 				return err
 			}
-			m.Element = Type(varint)
 		case 7:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Members"); err != nil {
@@ -4916,12 +4736,9 @@ func (m *EventSpec) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Fields"); err != nil {
@@ -4933,26 +4750,17 @@ func (m *EventSpec) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Id"); err != nil {
+			if m.Id, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Id"); err != nil {
 				return err
 			}
-			m.Id = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Time"); err != nil {
+			if m.Time, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Time"); err != nil {
 				return err
 			}
-			m.Time = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 5:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Owner"); err != nil {
+			if m.Owner, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Owner"); err != nil {
 				return err
 			}
-			m.Owner = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 6:
 			var v int
 			var varint uint64
@@ -4962,12 +4770,9 @@ func (m *EventSpec) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Implicit = bool(v != 0)
 		case 7:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "ShownBy"); err != nil {
+			if m.ShownBy, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "ShownBy"); err != nil {
 				return err
 			}
-			m.ShownBy = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 8:
 			var v int
 			var varint uint64
@@ -4985,19 +4790,13 @@ func (m *EventSpec) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Replaces = bool(v != 0)
 		case 10:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Parent"); err != nil {
+			if m.Parent, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Parent"); err != nil {
 				return err
 			}
-			m.Parent = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 11:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Each"); err != nil {
+			if m.Each, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Each"); err != nil {
 				return err
 			}
-			m.Each = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 12:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Timer"); err != nil {
@@ -5044,33 +4843,21 @@ func (m *AliasSpec) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Of"); err != nil {
+			if m.Of, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Of"); err != nil {
 				return err
 			}
-			m.Of = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Id"); err != nil {
+			if m.Id, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Id"); err != nil {
 				return err
 			}
-			m.Id = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Field"); err != nil {
+			if m.Field, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Field"); err != nil {
 				return err
 			}
-			m.Field = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Where"); err != nil {
+			if m.Where, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Where"); err != nil {
 				return err
 			}
-			m.Where = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -5095,18 +4882,13 @@ func (m *TimerSpec) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "WaitMicros"); err != nil {
+			if m.WaitMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "WaitMicros"); err != nil {
 				return err
 			}
-			m.WaitMicros = int64(varint)
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Per"); err != nil {
+			if m.Per, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Per"); err != nil {
 				return err
 			}
-			m.Per = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Unless"); err != nil {
@@ -5118,12 +4900,9 @@ func (m *TimerSpec) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Where"); err != nil {
+			if m.Where, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Where"); err != nil {
 				return err
 			}
-			m.Where = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -5148,19 +4927,13 @@ func (m *EventFilter) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Event"); err != nil {
+			if m.Event, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Event"); err != nil {
 				return err
 			}
-			m.Event = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Where"); err != nil {
+			if m.Where, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Where"); err != nil {
 				return err
 			}
-			m.Where = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -5185,12 +4958,9 @@ func (m *EntitySpec) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Key"); err != nil {
@@ -5202,17 +4972,13 @@ func (m *EntitySpec) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "TtlMicros"); err != nil {
+			if m.TtlMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "TtlMicros"); err != nil {
 				return err
 			}
-			m.TtlMicros = int64(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "StaleMicros"); err != nil {
+			if m.StaleMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "StaleMicros"); err != nil {
 				return err
 			}
-			m.StaleMicros = int64(varint)
 		case 5:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Features"); err != nil {
@@ -5234,25 +5000,17 @@ func (m *EntitySpec) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Generation"); err != nil {
+			if m.Generation, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Generation"); err != nil {
 				return err
 			}
-			m.Generation = uint32(varint)
 		case 8:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "StoredAs"); err != nil {
+			if m.StoredAs, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "StoredAs"); err != nil {
 				return err
 			}
-			m.StoredAs = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 9:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "ListedAs"); err != nil {
+			if m.ListedAs, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "ListedAs"); err != nil {
 				return err
 			}
-			m.ListedAs = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 10:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Former"); err != nil {
@@ -5287,25 +5045,17 @@ func (m *Feature) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Aggregate"); err != nil {
+			if m.Aggregate, iNdEx, err = decode.Int[Aggregate](dAtA, iNdEx, wireType, "Aggregate"); err != nil {
 				return err
 			}
-			m.Aggregate = Aggregate(varint)
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Event"); err != nil {
+			if m.Event, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Event"); err != nil {
 				return err
 			}
-			m.Event = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Field"); err != nil {
@@ -5319,18 +5069,13 @@ func (m *Feature) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "WindowMicros"); err != nil {
+			if m.WindowMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "WindowMicros"); err != nil {
 				return err
 			}
-			m.WindowMicros = int64(varint)
 		case 6:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Where"); err != nil {
+			if m.Where, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Where"); err != nil {
 				return err
 			}
-			m.Where = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 7:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "Q")
@@ -5343,31 +5088,21 @@ func (m *Feature) UnmarshalVT(dAtA []byte) (err error) {
 			iNdEx += 8
 			m.Q = float64(math.Float64frombits(v))
 		case 8:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "N"); err != nil {
+			if m.N, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "N"); err != nil {
 				return err
 			}
-			m.N = uint32(varint)
 		case 9:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Type"); err != nil {
+			if m.Type, iNdEx, err = decode.Int[Type](dAtA, iNdEx, wireType, "Type"); err != nil {
 				return err
 			}
-			m.Type = Type(varint)
 		case 10:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Label"); err != nil {
+			if m.Label, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Label"); err != nil {
 				return err
 			}
-			m.Label = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 11:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Role"); err != nil {
+			if m.Role, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Role"); err != nil {
 				return err
 			}
-			m.Role = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 12:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Outcomes"); err != nil {
@@ -5376,19 +5111,13 @@ func (m *Feature) UnmarshalVT(dAtA []byte) (err error) {
 			m.Outcomes = append(m.Outcomes, string(dAtA[iNdEx:postIndex]))
 			iNdEx = postIndex
 		case 13:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Rule"); err != nil {
+			if m.Rule, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Rule"); err != nil {
 				return err
 			}
-			m.Rule = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 14:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "By"); err != nil {
+			if m.By, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "By"); err != nil {
 				return err
 			}
-			m.By = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 15:
 			var v int
 			var varint uint64
@@ -5398,12 +5127,9 @@ func (m *Feature) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Damped = bool(v != 0)
 		case 16:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Member"); err != nil {
+			if m.Member, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Member"); err != nil {
 				return err
 			}
-			m.Member = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 17:
 			var v int
 			var varint uint64
@@ -5421,19 +5147,13 @@ func (m *Feature) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Delisting = bool(v != 0)
 		case 19:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Unless"); err != nil {
+			if m.Unless, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Unless"); err != nil {
 				return err
 			}
-			m.Unless = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 20:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "AmountOf"); err != nil {
+			if m.AmountOf, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "AmountOf"); err != nil {
 				return err
 			}
-			m.AmountOf = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 21:
 			var v int
 			var varint uint64
@@ -5459,25 +5179,17 @@ func (m *Feature) UnmarshalVT(dAtA []byte) (err error) {
 			v = int64(varint)
 			m.AheadMicros = &v
 		case 24:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "SessionMicros"); err != nil {
+			if m.SessionMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "SessionMicros"); err != nil {
 				return err
 			}
-			m.SessionMicros = int64(varint)
 		case 25:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Since"); err != nil {
+			if m.Since, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Since"); err != nil {
 				return err
 			}
-			m.Since = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 26:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "SinceWhere"); err != nil {
+			if m.SinceWhere, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "SinceWhere"); err != nil {
 				return err
 			}
-			m.SinceWhere = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -5502,19 +5214,13 @@ func (m *Derived) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Expression"); err != nil {
+			if m.Expression, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Expression"); err != nil {
 				return err
 			}
-			m.Expression = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Events"); err != nil {
@@ -5546,19 +5252,13 @@ func (m *LabelSpec) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Event"); err != nil {
+			if m.Event, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Event"); err != nil {
 				return err
 			}
-			m.Event = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Sources"); err != nil {
@@ -5578,11 +5278,9 @@ func (m *LabelSpec) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.OtherwiseFalse = bool(v != 0)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "AfterMicros"); err != nil {
+			if m.AfterMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "AfterMicros"); err != nil {
 				return err
 			}
-			m.AfterMicros = int64(varint)
 		case 6:
 			var v int
 			var varint uint64
@@ -5610,12 +5308,9 @@ func (m *LabelSpec) UnmarshalVT(dAtA []byte) (err error) {
 			m.PathsHash = uint32(binary.LittleEndian.Uint32(dAtA[iNdEx:]))
 			iNdEx += 4
 		case 9:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Unless"); err != nil {
+			if m.Unless, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Unless"); err != nil {
 				return err
 			}
-			m.Unless = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -5640,47 +5335,29 @@ func (m *LabelSource) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Event"); err != nil {
+			if m.Event, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Event"); err != nil {
 				return err
 			}
-			m.Event = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Field"); err != nil {
+			if m.Field, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Field"); err != nil {
 				return err
 			}
-			m.Field = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Value"); err != nil {
+			if m.Value, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Value"); err != nil {
 				return err
 			}
-			m.Value = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Item"); err != nil {
+			if m.Item, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Item"); err != nil {
 				return err
 			}
-			m.Item = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 5:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Amount"); err != nil {
+			if m.Amount, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Amount"); err != nil {
 				return err
 			}
-			m.Amount = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 6:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Where"); err != nil {
+			if m.Where, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Where"); err != nil {
 				return err
 			}
-			m.Where = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -5705,33 +5382,21 @@ func (m *ModelSpec) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Label"); err != nil {
+			if m.Label, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Label"); err != nil {
 				return err
 			}
-			m.Label = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "File"); err != nil {
+			if m.File, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "File"); err != nil {
 				return err
 			}
-			m.File = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Digest"); err != nil {
+			if m.Digest, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Digest"); err != nil {
 				return err
 			}
-			m.Digest = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 5:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Inputs"); err != nil {
@@ -5763,11 +5428,9 @@ func (m *ModelSpec) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.AllInputs = bool(v != 0)
 		case 9:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Pin"); err != nil {
+			if m.Pin, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Pin"); err != nil {
 				return err
 			}
-			m.Pin = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -5792,12 +5455,9 @@ func (m *DecideSpec) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Rules"); err != nil {
@@ -5809,26 +5469,17 @@ func (m *DecideSpec) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Otherwise"); err != nil {
+			if m.Otherwise, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Otherwise"); err != nil {
 				return err
 			}
-			m.Otherwise = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Blocked"); err != nil {
+			if m.Blocked, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Blocked"); err != nil {
 				return err
 			}
-			m.Blocked = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 5:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Allowed"); err != nil {
+			if m.Allowed, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Allowed"); err != nil {
 				return err
 			}
-			m.Allowed = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 6:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Stops"); err != nil {
@@ -5856,12 +5507,9 @@ func (m *DecideSpec) UnmarshalVT(dAtA []byte) (err error) {
 			iNdEx += 8
 			m.Holdout = float64(math.Float64frombits(v))
 		case 9:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Amount"); err != nil {
+			if m.Amount, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Amount"); err != nil {
 				return err
 			}
-			m.Amount = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 10:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Show"); err != nil {
@@ -5961,26 +5609,17 @@ func (m *RuleSpec) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "When"); err != nil {
+			if m.When, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "When"); err != nil {
 				return err
 			}
-			m.When = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Then"); err != nil {
+			if m.Then, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Then"); err != nil {
 				return err
 			}
-			m.Then = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
 			var v int
 			var varint uint64
@@ -6291,12 +5930,9 @@ func (m *Role) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Key"); err != nil {
@@ -6331,12 +5967,9 @@ func (m *ListSpec) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			var v int
 			var varint uint64
@@ -6387,19 +6020,13 @@ func (m *RankSpec) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Each"); err != nil {
+			if m.Each, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Each"); err != nil {
 				return err
 			}
-			m.Each = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Sources"); err != nil {
@@ -6418,12 +6045,9 @@ func (m *RankSpec) UnmarshalVT(dAtA []byte) (err error) {
 			m.Exclude = append(m.Exclude, string(dAtA[iNdEx:postIndex]))
 			iNdEx = postIndex
 		case 5:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Where"); err != nil {
+			if m.Where, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Where"); err != nil {
 				return err
 			}
-			m.Where = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 6:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Variants"); err != nil {
@@ -6435,12 +6059,9 @@ func (m *RankSpec) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 7:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Split"); err != nil {
+			if m.Split, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Split"); err != nil {
 				return err
 			}
-			m.Split = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 8:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "Explore")
@@ -6453,17 +6074,13 @@ func (m *RankSpec) UnmarshalVT(dAtA []byte) (err error) {
 			iNdEx += 8
 			m.Explore = float64(math.Float64frombits(v))
 		case 9:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "StaleMicros"); err != nil {
+			if m.StaleMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "StaleMicros"); err != nil {
 				return err
 			}
-			m.StaleMicros = int64(varint)
 		case 10:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Candidates"); err != nil {
+			if m.Candidates, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Candidates"); err != nil {
 				return err
 			}
-			m.Candidates = uint32(varint)
 		case 11:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "AtMost"); err != nil {
@@ -6475,12 +6092,9 @@ func (m *RankSpec) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 12:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Pin"); err != nil {
+			if m.Pin, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Pin"); err != nil {
 				return err
 			}
-			m.Pin = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 13:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Allocation"); err != nil {
@@ -6494,12 +6108,9 @@ func (m *RankSpec) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 14:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Product"); err != nil {
+			if m.Product, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Product"); err != nil {
 				return err
 			}
-			m.Product = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 15:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "Experiment")
@@ -6546,40 +6157,25 @@ func (m *RevenueSpec) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "OrderEvent"); err != nil {
+			if m.OrderEvent, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "OrderEvent"); err != nil {
 				return err
 			}
-			m.OrderEvent = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "OrderAmount"); err != nil {
+			if m.OrderAmount, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "OrderAmount"); err != nil {
 				return err
 			}
-			m.OrderAmount = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "RefundEvent"); err != nil {
+			if m.RefundEvent, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "RefundEvent"); err != nil {
 				return err
 			}
-			m.RefundEvent = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "RefundAmount"); err != nil {
+			if m.RefundAmount, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "RefundAmount"); err != nil {
 				return err
 			}
-			m.RefundAmount = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 5:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "RefundOrder"); err != nil {
+			if m.RefundOrder, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "RefundOrder"); err != nil {
 				return err
 			}
-			m.RefundOrder = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -6604,11 +6200,9 @@ func (m *Allocation) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Strata"); err != nil {
+			if m.Strata, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Strata"); err != nil {
 				return err
 			}
-			m.Strata = uint32(varint)
 		case 2:
 			if wireType == 1 {
 				var v uint64
@@ -6703,18 +6297,13 @@ func (m *RankQuota) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Count"); err != nil {
+			if m.Count, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Count"); err != nil {
 				return err
 			}
-			m.Count = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -6739,19 +6328,13 @@ func (m *RankSource) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Seeds"); err != nil {
+			if m.Seeds, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Seeds"); err != nil {
 				return err
 			}
-			m.Seeds = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
 			var v int
 			var varint uint64
@@ -6761,12 +6344,9 @@ func (m *RankSource) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Current = bool(v != 0)
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Match"); err != nil {
+			if m.Match, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Match"); err != nil {
 				return err
 			}
-			m.Match = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 5:
 			var v int
 			var varint uint64
@@ -6799,19 +6379,13 @@ func (m *Variant) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Score"); err != nil {
+			if m.Score, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Score"); err != nil {
 				return err
 			}
-			m.Score = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "Share")

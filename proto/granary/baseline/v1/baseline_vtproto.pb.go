@@ -344,31 +344,21 @@ func (m *Measurement) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Entity"); err != nil {
+			if m.Entity, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Entity"); err != nil {
 				return err
 			}
-			m.Entity = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Type"); err != nil {
+			if m.Type, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Type"); err != nil {
 				return err
 			}
-			m.Type = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "AtMicros"); err != nil {
+			if m.AtMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "AtMicros"); err != nil {
 				return err
 			}
-			m.AtMicros = int64(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Sequence"); err != nil {
+			if m.Sequence, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Sequence"); err != nil {
 				return err
 			}
-			m.Sequence = uint64(varint)
 		case 5:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Payload"); err != nil {
@@ -438,11 +428,9 @@ func (m *PutResponse) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Count"); err != nil {
+			if m.Count, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Count"); err != nil {
 				return err
 			}
-			m.Count = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -467,11 +455,9 @@ func (m *PutStreamRequest) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Batch"); err != nil {
+			if m.Batch, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Batch"); err != nil {
 				return err
 			}
-			m.Batch = uint64(varint)
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Measurements"); err != nil {

@@ -105,11 +105,7 @@ func (m *Registration) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Push {
 		i--
-		if m.Push {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x28
 	}
@@ -179,11 +175,7 @@ func (m *Register) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.FromTopic {
 		i--
-		if m.FromTopic {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x10
 	}
@@ -367,11 +359,7 @@ func (m *Result) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Existed {
 		i--
-		if m.Existed {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x18
 	}
@@ -419,11 +407,7 @@ func (m *Append) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Tombstone {
 		i--
-		if m.Tombstone {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x10
 	}
@@ -1449,11 +1433,7 @@ func (m *Nack) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.DeadLetter {
 		i--
-		if m.DeadLetter {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x28
 	}
@@ -1567,11 +1547,7 @@ func (m *Release) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Disconnected {
 		i--
-		if m.Disconnected {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x10
 	}
@@ -1950,11 +1926,7 @@ func (m *Checkpoint) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Moved {
 		i--
-		if m.Moved {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x10
 	}
@@ -2120,11 +2092,7 @@ func (m *Forward) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.DeadLetter {
 		i--
-		if m.DeadLetter {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x20
 	}
@@ -3091,11 +3059,9 @@ func (m *Registry) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "LastId"); err != nil {
+			if m.LastId, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "LastId"); err != nil {
 				return err
 			}
-			m.LastId = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3120,32 +3086,21 @@ func (m *Registration) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Id"); err != nil {
+			if m.Id, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Id"); err != nil {
 				return err
 			}
-			m.Id = uint64(varint)
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Stream"); err != nil {
+			if m.Stream, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Stream"); err != nil {
 				return err
 			}
-			m.Stream = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "DeadLetterTopic"); err != nil {
+			if m.DeadLetterTopic, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "DeadLetterTopic"); err != nil {
 				return err
 			}
-			m.DeadLetterTopic = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 5:
 			var v int
 			var varint uint64
@@ -3233,11 +3188,9 @@ func (m *Config) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Id"); err != nil {
+			if m.Id, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Id"); err != nil {
 				return err
 			}
-			m.Id = uint64(varint)
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Settings"); err != nil {
@@ -3322,12 +3275,9 @@ func (m *Configure) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Token"); err != nil {
+			if m.Token, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Token"); err != nil {
 				return err
 			}
-			m.Token = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3352,19 +3302,13 @@ func (m *Result) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Reason"); err != nil {
+			if m.Reason, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Reason"); err != nil {
 				return err
 			}
-			m.Reason = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Message"); err != nil {
+			if m.Message, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Message"); err != nil {
 				return err
 			}
-			m.Message = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
 			var v int
 			var varint uint64
@@ -3374,11 +3318,9 @@ func (m *Result) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Existed = bool(v != 0)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Id"); err != nil {
+			if m.Id, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Id"); err != nil {
 				return err
 			}
-			m.Id = uint64(varint)
 		case 5:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Spans"); err != nil {
@@ -3390,11 +3332,9 @@ func (m *Result) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Duplicates"); err != nil {
+			if m.Duplicates, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Duplicates"); err != nil {
 				return err
 			}
-			m.Duplicates = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3472,11 +3412,9 @@ func (m *Schedule) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Due"); err != nil {
+			if m.Due, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Due"); err != nil {
 				return err
 			}
-			m.Due = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3501,29 +3439,21 @@ func (m *Point) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Index"); err != nil {
+			if m.Index, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Index"); err != nil {
 				return err
 			}
-			m.Index = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Data"); err != nil {
+			if m.Data, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Data"); err != nil {
 				return err
 			}
-			m.Data = uint64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Ordinal"); err != nil {
+			if m.Ordinal, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Ordinal"); err != nil {
 				return err
 			}
-			m.Ordinal = uint32(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Item"); err != nil {
+			if m.Item, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Item"); err != nil {
 				return err
 			}
-			m.Item = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3647,17 +3577,13 @@ func (m *Span) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "First"); err != nil {
+			if m.First, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "First"); err != nil {
 				return err
 			}
-			m.First = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Shard"); err != nil {
+			if m.Shard, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Shard"); err != nil {
 				return err
 			}
-			m.Shard = uint64(varint)
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Point"); err != nil {
@@ -3739,36 +3665,25 @@ func (m *Span) UnmarshalVT(dAtA []byte) (err error) {
 				return decode.WrongType(wireType, "Keys")
 			}
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Time"); err != nil {
+			if m.Time, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Time"); err != nil {
 				return err
 			}
-			m.Time = int64(varint)
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Lease"); err != nil {
+			if m.Lease, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Lease"); err != nil {
 				return err
 			}
-			m.Lease = uint64(varint)
 		case 8:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Failures"); err != nil {
+			if m.Failures, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Failures"); err != nil {
 				return err
 			}
-			m.Failures = uint32(varint)
 		case 9:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Due"); err != nil {
+			if m.Due, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Due"); err != nil {
 				return err
 			}
-			m.Due = int64(varint)
 		case 10:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Dead"); err != nil {
+			if m.Dead, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Dead"); err != nil {
 				return err
 			}
-			m.Dead = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3793,30 +3708,21 @@ func (m *Lease) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Id"); err != nil {
+			if m.Id, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Id"); err != nil {
 				return err
 			}
-			m.Id = uint64(varint)
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Consumer"); err != nil {
+			if m.Consumer, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Consumer"); err != nil {
 				return err
 			}
-			m.Consumer = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Expires"); err != nil {
+			if m.Expires, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Expires"); err != nil {
 				return err
 			}
-			m.Expires = int64(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Messages"); err != nil {
+			if m.Messages, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Messages"); err != nil {
 				return err
 			}
-			m.Messages = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3853,17 +3759,13 @@ func (m *Subscription) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Epoch"); err != nil {
+			if m.Epoch, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Epoch"); err != nil {
 				return err
 			}
-			m.Epoch = uint64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "NotBefore"); err != nil {
+			if m.NotBefore, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "NotBefore"); err != nil {
 				return err
 			}
-			m.NotBefore = int64(varint)
 		case 4:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Cursors"); err != nil {
@@ -3895,11 +3797,9 @@ func (m *Subscription) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "LastAckId"); err != nil {
+			if m.LastAckId, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "LastAckId"); err != nil {
 				return err
 			}
-			m.LastAckId = uint64(varint)
 		case 8:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Active"); err != nil {
@@ -3913,43 +3813,29 @@ func (m *Subscription) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 9:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Acked"); err != nil {
+			if m.Acked, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Acked"); err != nil {
 				return err
 			}
-			m.Acked = uint64(varint)
 		case 10:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "DeadLettered"); err != nil {
+			if m.DeadLettered, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "DeadLettered"); err != nil {
 				return err
 			}
-			m.DeadLettered = uint64(varint)
 		case 11:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "LastError"); err != nil {
+			if m.LastError, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "LastError"); err != nil {
 				return err
 			}
-			m.LastError = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 12:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Paused"); err != nil {
+			if m.Paused, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Paused"); err != nil {
 				return err
 			}
-			m.Paused = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 13:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Expired"); err != nil {
+			if m.Expired, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Expired"); err != nil {
 				return err
 			}
-			m.Expired = uint64(varint)
 		case 14:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Gaps"); err != nil {
+			if m.Gaps, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Gaps"); err != nil {
 				return err
 			}
-			m.Gaps = uint64(varint)
 		case 15:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "LastGap"); err != nil {
@@ -3999,37 +3885,25 @@ func (m *Subscription) UnmarshalVT(dAtA []byte) (err error) {
 			m.LastGap[mapkey] = mapvalue
 			iNdEx = postIndex
 		case 16:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "FilterFailures"); err != nil {
+			if m.FilterFailures, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "FilterFailures"); err != nil {
 				return err
 			}
-			m.FilterFailures = uint64(varint)
 		case 17:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "FilterError"); err != nil {
+			if m.FilterError, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "FilterError"); err != nil {
 				return err
 			}
-			m.FilterError = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 18:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Created"); err != nil {
+			if m.Created, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Created"); err != nil {
 				return err
 			}
-			m.Created = int64(varint)
 		case 19:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Mismatches"); err != nil {
+			if m.Mismatches, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Mismatches"); err != nil {
 				return err
 			}
-			m.Mismatches = uint64(varint)
 		case 20:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Mismatch"); err != nil {
+			if m.Mismatch, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Mismatch"); err != nil {
 				return err
 			}
-			m.Mismatch = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -4064,18 +3938,13 @@ func (m *Seek) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "NotBefore"); err != nil {
+			if m.NotBefore, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "NotBefore"); err != nil {
 				return err
 			}
-			m.NotBefore = int64(varint)
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Paused"); err != nil {
+			if m.Paused, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Paused"); err != nil {
 				return err
 			}
-			m.Paused = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -4100,23 +3969,17 @@ func (m *Split) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Parent"); err != nil {
+			if m.Parent, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Parent"); err != nil {
 				return err
 			}
-			m.Parent = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Shard"); err != nil {
+			if m.Shard, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Shard"); err != nil {
 				return err
 			}
-			m.Shard = uint64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Index"); err != nil {
+			if m.Index, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Index"); err != nil {
 				return err
 			}
-			m.Index = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -4141,11 +4004,9 @@ func (m *Scan) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Shard"); err != nil {
+			if m.Shard, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Shard"); err != nil {
 				return err
 			}
-			m.Shard = uint64(varint)
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "From"); err != nil {
@@ -4253,12 +4114,9 @@ func (m *Scan) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 8:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "FilterError"); err != nil {
+			if m.FilterError, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "FilterError"); err != nil {
 				return err
 			}
-			m.FilterError = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -4283,17 +4141,13 @@ func (m *Claim) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Epoch"); err != nil {
+			if m.Epoch, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Epoch"); err != nil {
 				return err
 			}
-			m.Epoch = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Shards"); err != nil {
+			if m.Shards, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Shards"); err != nil {
 				return err
 			}
-			m.Shards = uint64(varint)
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Splits"); err != nil {
@@ -4315,30 +4169,21 @@ func (m *Claim) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 5:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Consumer"); err != nil {
+			if m.Consumer, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Consumer"); err != nil {
 				return err
 			}
-			m.Consumer = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "MinMessages"); err != nil {
+			if m.MinMessages, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "MinMessages"); err != nil {
 				return err
 			}
-			m.MinMessages = uint32(varint)
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "MaxMessages"); err != nil {
+			if m.MaxMessages, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "MaxMessages"); err != nil {
 				return err
 			}
-			m.MaxMessages = uint32(varint)
 		case 8:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ExpiredBefore"); err != nil {
+			if m.ExpiredBefore, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "ExpiredBefore"); err != nil {
 				return err
 			}
-			m.ExpiredBefore = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -4412,11 +4257,9 @@ func (m *Take) UnmarshalVT(dAtA []byte) (err error) {
 				return decode.WrongType(wireType, "Ranges")
 			}
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "LastAckId"); err != nil {
+			if m.LastAckId, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "LastAckId"); err != nil {
 				return err
 			}
-			m.LastAckId = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -4441,17 +4284,13 @@ func (m *Expire) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Epoch"); err != nil {
+			if m.Epoch, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Epoch"); err != nil {
 				return err
 			}
-			m.Epoch = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Shards"); err != nil {
+			if m.Shards, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Shards"); err != nil {
 				return err
 			}
-			m.Shards = uint64(varint)
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Splits"); err != nil {
@@ -4463,17 +4302,13 @@ func (m *Expire) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Before"); err != nil {
+			if m.Before, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Before"); err != nil {
 				return err
 			}
-			m.Before = int64(varint)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Shard"); err != nil {
+			if m.Shard, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Shard"); err != nil {
 				return err
 			}
-			m.Shard = uint64(varint)
 		case 6:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "From"); err != nil {
@@ -4499,11 +4334,9 @@ func (m *Expire) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 8:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Messages"); err != nil {
+			if m.Messages, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Messages"); err != nil {
 				return err
 			}
-			m.Messages = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -4528,11 +4361,9 @@ func (m *Ack) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Lease"); err != nil {
+			if m.Lease, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Lease"); err != nil {
 				return err
 			}
-			m.Lease = uint64(varint)
 		case 2:
 			if wireType == 0 {
 				var v uint64
@@ -4604,11 +4435,9 @@ func (m *Nack) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Lease"); err != nil {
+			if m.Lease, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Lease"); err != nil {
 				return err
 			}
-			m.Lease = uint64(varint)
 		case 2:
 			if wireType == 0 {
 				var v uint64
@@ -4655,12 +4484,9 @@ func (m *Nack) UnmarshalVT(dAtA []byte) (err error) {
 			v = int64(varint)
 			m.Delay = &v
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Reason"); err != nil {
+			if m.Reason, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Reason"); err != nil {
 				return err
 			}
-			m.Reason = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 5:
 			var v int
 			var varint uint64
@@ -4693,17 +4519,13 @@ func (m *Extend) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Lease"); err != nil {
+			if m.Lease, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Lease"); err != nil {
 				return err
 			}
-			m.Lease = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Duration"); err != nil {
+			if m.Duration, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Duration"); err != nil {
 				return err
 			}
-			m.Duration = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -4728,12 +4550,9 @@ func (m *Release) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Consumer"); err != nil {
+			if m.Consumer, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Consumer"); err != nil {
 				return err
 			}
-			m.Consumer = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			var v int
 			var varint uint64
@@ -4743,11 +4562,9 @@ func (m *Release) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Disconnected = bool(v != 0)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Lease"); err != nil {
+			if m.Lease, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Lease"); err != nil {
 				return err
 			}
-			m.Lease = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -4772,11 +4589,9 @@ func (m *Pause) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Lease"); err != nil {
+			if m.Lease, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Lease"); err != nil {
 				return err
 			}
-			m.Lease = uint64(varint)
 		case 2:
 			if wireType == 0 {
 				var v uint64
@@ -4815,12 +4630,9 @@ func (m *Pause) UnmarshalVT(dAtA []byte) (err error) {
 				return decode.WrongType(wireType, "Ranges")
 			}
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Reason"); err != nil {
+			if m.Reason, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Reason"); err != nil {
 				return err
 			}
-			m.Reason = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -4845,29 +4657,21 @@ func (m *Postpone) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Lease"); err != nil {
+			if m.Lease, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Lease"); err != nil {
 				return err
 			}
-			m.Lease = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Shard"); err != nil {
+			if m.Shard, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Shard"); err != nil {
 				return err
 			}
-			m.Shard = uint64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Before"); err != nil {
+			if m.Before, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Before"); err != nil {
 				return err
 			}
-			m.Before = uint64(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Delay"); err != nil {
+			if m.Delay, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Delay"); err != nil {
 				return err
 			}
-			m.Delay = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -4892,17 +4696,13 @@ func (m *Gap) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Shard"); err != nil {
+			if m.Shard, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Shard"); err != nil {
 				return err
 			}
-			m.Shard = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Through"); err != nil {
+			if m.Through, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Through"); err != nil {
 				return err
 			}
-			m.Through = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -4920,7 +4720,7 @@ func (m *Resume) UnmarshalVT(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "Resume")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "Resume")
 		if err != nil {
 			return err
 		}
@@ -4980,19 +4780,13 @@ func (m *Envelope) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Grain"); err != nil {
+			if m.Grain, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Grain"); err != nil {
 				return err
 			}
-			m.Grain = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Type"); err != nil {
+			if m.Type, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Type"); err != nil {
 				return err
 			}
-			m.Type = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Payload"); err != nil {
@@ -5027,11 +4821,9 @@ func (m *Producer) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "LastSequence"); err != nil {
+			if m.LastSequence, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "LastSequence"); err != nil {
 				return err
 			}
-			m.LastSequence = uint64(varint)
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Checkpoint"); err != nil {
@@ -5154,11 +4946,9 @@ func (m *Checkpoint) UnmarshalVT(dAtA []byte) (err error) {
 				return decode.WrongType(wireType, "Hashes")
 			}
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "LeaderEpoch"); err != nil {
+			if m.LeaderEpoch, iNdEx, err = decode.Int[int32](dAtA, iNdEx, wireType, "LeaderEpoch"); err != nil {
 				return err
 			}
-			m.LeaderEpoch = int32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -5195,11 +4985,9 @@ func (m *Advance) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Sequence"); err != nil {
+			if m.Sequence, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Sequence"); err != nil {
 				return err
 			}
-			m.Sequence = uint64(varint)
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Checkpoint"); err != nil {
@@ -5306,17 +5094,13 @@ func (m *Forward) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Lease"); err != nil {
+			if m.Lease, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Lease"); err != nil {
 				return err
 			}
-			m.Lease = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "AckId"); err != nil {
+			if m.AckId, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "AckId"); err != nil {
 				return err
 			}
-			m.AckId = uint64(varint)
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Envelope"); err != nil {
@@ -5338,18 +5122,13 @@ func (m *Forward) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.DeadLetter = bool(v != 0)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "RelayedHops"); err != nil {
+			if m.RelayedHops, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "RelayedHops"); err != nil {
 				return err
 			}
-			m.RelayedHops = uint64(varint)
 		case 6:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Mismatch"); err != nil {
+			if m.Mismatch, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Mismatch"); err != nil {
 				return err
 			}
-			m.Mismatch = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -5394,11 +5173,9 @@ func (m *Registry) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "LastId"); err != nil {
+			if m.LastId, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "LastId"); err != nil {
 				return err
 			}
-			m.LastId = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -5423,44 +5200,21 @@ func (m *Registration) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Name = stringValue
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Id"); err != nil {
+			if m.Id, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Id"); err != nil {
 				return err
 			}
-			m.Id = uint64(varint)
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Stream"); err != nil {
+			if m.Stream, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Stream"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Stream = stringValue
-			iNdEx = postIndex
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "DeadLetterTopic"); err != nil {
+			if m.DeadLetterTopic, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "DeadLetterTopic"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.DeadLetterTopic = stringValue
-			iNdEx = postIndex
 		case 5:
 			var v int
 			var varint uint64
@@ -5548,11 +5302,9 @@ func (m *Config) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Id"); err != nil {
+			if m.Id, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Id"); err != nil {
 				return err
 			}
-			m.Id = uint64(varint)
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Settings"); err != nil {
@@ -5637,16 +5389,9 @@ func (m *Configure) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Token"); err != nil {
+			if m.Token, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Token"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Token = stringValue
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -5671,27 +5416,13 @@ func (m *Result) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Reason"); err != nil {
+			if m.Reason, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Reason"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Reason = stringValue
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Message"); err != nil {
+			if m.Message, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Message"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Message = stringValue
-			iNdEx = postIndex
 		case 3:
 			var v int
 			var varint uint64
@@ -5701,11 +5432,9 @@ func (m *Result) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Existed = bool(v != 0)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Id"); err != nil {
+			if m.Id, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Id"); err != nil {
 				return err
 			}
-			m.Id = uint64(varint)
 		case 5:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Spans"); err != nil {
@@ -5717,11 +5446,9 @@ func (m *Result) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Duplicates"); err != nil {
+			if m.Duplicates, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Duplicates"); err != nil {
 				return err
 			}
-			m.Duplicates = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -5796,11 +5523,9 @@ func (m *Schedule) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Due"); err != nil {
+			if m.Due, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Due"); err != nil {
 				return err
 			}
-			m.Due = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -5825,29 +5550,21 @@ func (m *Point) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Index"); err != nil {
+			if m.Index, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Index"); err != nil {
 				return err
 			}
-			m.Index = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Data"); err != nil {
+			if m.Data, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Data"); err != nil {
 				return err
 			}
-			m.Data = uint64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Ordinal"); err != nil {
+			if m.Ordinal, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Ordinal"); err != nil {
 				return err
 			}
-			m.Ordinal = uint32(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Item"); err != nil {
+			if m.Item, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Item"); err != nil {
 				return err
 			}
-			m.Item = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -5971,17 +5688,13 @@ func (m *Span) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "First"); err != nil {
+			if m.First, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "First"); err != nil {
 				return err
 			}
-			m.First = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Shard"); err != nil {
+			if m.Shard, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Shard"); err != nil {
 				return err
 			}
-			m.Shard = uint64(varint)
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Point"); err != nil {
@@ -6063,40 +5776,25 @@ func (m *Span) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 				return decode.WrongType(wireType, "Keys")
 			}
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Time"); err != nil {
+			if m.Time, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Time"); err != nil {
 				return err
 			}
-			m.Time = int64(varint)
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Lease"); err != nil {
+			if m.Lease, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Lease"); err != nil {
 				return err
 			}
-			m.Lease = uint64(varint)
 		case 8:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Failures"); err != nil {
+			if m.Failures, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Failures"); err != nil {
 				return err
 			}
-			m.Failures = uint32(varint)
 		case 9:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Due"); err != nil {
+			if m.Due, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Due"); err != nil {
 				return err
 			}
-			m.Due = int64(varint)
 		case 10:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Dead"); err != nil {
+			if m.Dead, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Dead"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Dead = stringValue
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -6121,34 +5819,21 @@ func (m *Lease) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Id"); err != nil {
+			if m.Id, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Id"); err != nil {
 				return err
 			}
-			m.Id = uint64(varint)
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Consumer"); err != nil {
+			if m.Consumer, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Consumer"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Consumer = stringValue
-			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Expires"); err != nil {
+			if m.Expires, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Expires"); err != nil {
 				return err
 			}
-			m.Expires = int64(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Messages"); err != nil {
+			if m.Messages, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Messages"); err != nil {
 				return err
 			}
-			m.Messages = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -6185,17 +5870,13 @@ func (m *Subscription) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Epoch"); err != nil {
+			if m.Epoch, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Epoch"); err != nil {
 				return err
 			}
-			m.Epoch = uint64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "NotBefore"); err != nil {
+			if m.NotBefore, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "NotBefore"); err != nil {
 				return err
 			}
-			m.NotBefore = int64(varint)
 		case 4:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Cursors"); err != nil {
@@ -6227,11 +5908,9 @@ func (m *Subscription) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "LastAckId"); err != nil {
+			if m.LastAckId, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "LastAckId"); err != nil {
 				return err
 			}
-			m.LastAckId = uint64(varint)
 		case 8:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Active"); err != nil {
@@ -6245,51 +5924,29 @@ func (m *Subscription) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 9:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Acked"); err != nil {
+			if m.Acked, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Acked"); err != nil {
 				return err
 			}
-			m.Acked = uint64(varint)
 		case 10:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "DeadLettered"); err != nil {
+			if m.DeadLettered, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "DeadLettered"); err != nil {
 				return err
 			}
-			m.DeadLettered = uint64(varint)
 		case 11:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "LastError"); err != nil {
+			if m.LastError, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "LastError"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.LastError = stringValue
-			iNdEx = postIndex
 		case 12:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Paused"); err != nil {
+			if m.Paused, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Paused"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Paused = stringValue
-			iNdEx = postIndex
 		case 13:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Expired"); err != nil {
+			if m.Expired, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Expired"); err != nil {
 				return err
 			}
-			m.Expired = uint64(varint)
 		case 14:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Gaps"); err != nil {
+			if m.Gaps, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Gaps"); err != nil {
 				return err
 			}
-			m.Gaps = uint64(varint)
 		case 15:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "LastGap"); err != nil {
@@ -6339,45 +5996,25 @@ func (m *Subscription) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			m.LastGap[mapkey] = mapvalue
 			iNdEx = postIndex
 		case 16:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "FilterFailures"); err != nil {
+			if m.FilterFailures, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "FilterFailures"); err != nil {
 				return err
 			}
-			m.FilterFailures = uint64(varint)
 		case 17:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "FilterError"); err != nil {
+			if m.FilterError, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "FilterError"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.FilterError = stringValue
-			iNdEx = postIndex
 		case 18:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Created"); err != nil {
+			if m.Created, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Created"); err != nil {
 				return err
 			}
-			m.Created = int64(varint)
 		case 19:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Mismatches"); err != nil {
+			if m.Mismatches, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Mismatches"); err != nil {
 				return err
 			}
-			m.Mismatches = uint64(varint)
 		case 20:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Mismatch"); err != nil {
+			if m.Mismatch, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Mismatch"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Mismatch = stringValue
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -6412,22 +6049,13 @@ func (m *Seek) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "NotBefore"); err != nil {
+			if m.NotBefore, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "NotBefore"); err != nil {
 				return err
 			}
-			m.NotBefore = int64(varint)
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Paused"); err != nil {
+			if m.Paused, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Paused"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Paused = stringValue
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -6452,23 +6080,17 @@ func (m *Split) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Parent"); err != nil {
+			if m.Parent, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Parent"); err != nil {
 				return err
 			}
-			m.Parent = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Shard"); err != nil {
+			if m.Shard, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Shard"); err != nil {
 				return err
 			}
-			m.Shard = uint64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Index"); err != nil {
+			if m.Index, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Index"); err != nil {
 				return err
 			}
-			m.Index = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -6493,11 +6115,9 @@ func (m *Scan) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Shard"); err != nil {
+			if m.Shard, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Shard"); err != nil {
 				return err
 			}
-			m.Shard = uint64(varint)
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "From"); err != nil {
@@ -6605,16 +6225,9 @@ func (m *Scan) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 8:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "FilterError"); err != nil {
+			if m.FilterError, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "FilterError"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.FilterError = stringValue
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -6639,17 +6252,13 @@ func (m *Claim) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Epoch"); err != nil {
+			if m.Epoch, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Epoch"); err != nil {
 				return err
 			}
-			m.Epoch = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Shards"); err != nil {
+			if m.Shards, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Shards"); err != nil {
 				return err
 			}
-			m.Shards = uint64(varint)
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Splits"); err != nil {
@@ -6671,34 +6280,21 @@ func (m *Claim) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 5:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Consumer"); err != nil {
+			if m.Consumer, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Consumer"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Consumer = stringValue
-			iNdEx = postIndex
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "MinMessages"); err != nil {
+			if m.MinMessages, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "MinMessages"); err != nil {
 				return err
 			}
-			m.MinMessages = uint32(varint)
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "MaxMessages"); err != nil {
+			if m.MaxMessages, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "MaxMessages"); err != nil {
 				return err
 			}
-			m.MaxMessages = uint32(varint)
 		case 8:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ExpiredBefore"); err != nil {
+			if m.ExpiredBefore, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "ExpiredBefore"); err != nil {
 				return err
 			}
-			m.ExpiredBefore = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -6772,11 +6368,9 @@ func (m *Take) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 				return decode.WrongType(wireType, "Ranges")
 			}
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "LastAckId"); err != nil {
+			if m.LastAckId, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "LastAckId"); err != nil {
 				return err
 			}
-			m.LastAckId = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -6801,17 +6395,13 @@ func (m *Expire) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Epoch"); err != nil {
+			if m.Epoch, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Epoch"); err != nil {
 				return err
 			}
-			m.Epoch = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Shards"); err != nil {
+			if m.Shards, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Shards"); err != nil {
 				return err
 			}
-			m.Shards = uint64(varint)
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Splits"); err != nil {
@@ -6823,17 +6413,13 @@ func (m *Expire) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Before"); err != nil {
+			if m.Before, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Before"); err != nil {
 				return err
 			}
-			m.Before = int64(varint)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Shard"); err != nil {
+			if m.Shard, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Shard"); err != nil {
 				return err
 			}
-			m.Shard = uint64(varint)
 		case 6:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "From"); err != nil {
@@ -6859,11 +6445,9 @@ func (m *Expire) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 8:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Messages"); err != nil {
+			if m.Messages, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Messages"); err != nil {
 				return err
 			}
-			m.Messages = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -6888,11 +6472,9 @@ func (m *Ack) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Lease"); err != nil {
+			if m.Lease, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Lease"); err != nil {
 				return err
 			}
-			m.Lease = uint64(varint)
 		case 2:
 			if wireType == 0 {
 				var v uint64
@@ -6964,11 +6546,9 @@ func (m *Nack) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Lease"); err != nil {
+			if m.Lease, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Lease"); err != nil {
 				return err
 			}
-			m.Lease = uint64(varint)
 		case 2:
 			if wireType == 0 {
 				var v uint64
@@ -7015,16 +6595,9 @@ func (m *Nack) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			v = int64(varint)
 			m.Delay = &v
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Reason"); err != nil {
+			if m.Reason, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Reason"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Reason = stringValue
-			iNdEx = postIndex
 		case 5:
 			var v int
 			var varint uint64
@@ -7057,17 +6630,13 @@ func (m *Extend) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Lease"); err != nil {
+			if m.Lease, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Lease"); err != nil {
 				return err
 			}
-			m.Lease = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Duration"); err != nil {
+			if m.Duration, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Duration"); err != nil {
 				return err
 			}
-			m.Duration = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -7092,16 +6661,9 @@ func (m *Release) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Consumer"); err != nil {
+			if m.Consumer, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Consumer"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Consumer = stringValue
-			iNdEx = postIndex
 		case 2:
 			var v int
 			var varint uint64
@@ -7111,11 +6673,9 @@ func (m *Release) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Disconnected = bool(v != 0)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Lease"); err != nil {
+			if m.Lease, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Lease"); err != nil {
 				return err
 			}
-			m.Lease = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -7140,11 +6700,9 @@ func (m *Pause) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Lease"); err != nil {
+			if m.Lease, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Lease"); err != nil {
 				return err
 			}
-			m.Lease = uint64(varint)
 		case 2:
 			if wireType == 0 {
 				var v uint64
@@ -7183,16 +6741,9 @@ func (m *Pause) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 				return decode.WrongType(wireType, "Ranges")
 			}
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Reason"); err != nil {
+			if m.Reason, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Reason"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Reason = stringValue
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -7217,29 +6768,21 @@ func (m *Postpone) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Lease"); err != nil {
+			if m.Lease, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Lease"); err != nil {
 				return err
 			}
-			m.Lease = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Shard"); err != nil {
+			if m.Shard, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Shard"); err != nil {
 				return err
 			}
-			m.Shard = uint64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Before"); err != nil {
+			if m.Before, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Before"); err != nil {
 				return err
 			}
-			m.Before = uint64(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Delay"); err != nil {
+			if m.Delay, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Delay"); err != nil {
 				return err
 			}
-			m.Delay = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -7264,17 +6807,13 @@ func (m *Gap) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Shard"); err != nil {
+			if m.Shard, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Shard"); err != nil {
 				return err
 			}
-			m.Shard = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Through"); err != nil {
+			if m.Through, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Through"); err != nil {
 				return err
 			}
-			m.Through = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -7292,7 +6831,7 @@ func (m *Resume) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "Resume")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "Resume")
 		if err != nil {
 			return err
 		}
@@ -7356,27 +6895,13 @@ func (m *Envelope) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Grain"); err != nil {
+			if m.Grain, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Grain"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Grain = stringValue
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Type"); err != nil {
+			if m.Type, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Type"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Type = stringValue
-			iNdEx = postIndex
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Payload"); err != nil {
@@ -7408,11 +6933,9 @@ func (m *Producer) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "LastSequence"); err != nil {
+			if m.LastSequence, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "LastSequence"); err != nil {
 				return err
 			}
-			m.LastSequence = uint64(varint)
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Checkpoint"); err != nil {
@@ -7532,11 +7055,9 @@ func (m *Checkpoint) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 				return decode.WrongType(wireType, "Hashes")
 			}
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "LeaderEpoch"); err != nil {
+			if m.LeaderEpoch, iNdEx, err = decode.Int[int32](dAtA, iNdEx, wireType, "LeaderEpoch"); err != nil {
 				return err
 			}
-			m.LeaderEpoch = int32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -7573,11 +7094,9 @@ func (m *Advance) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Sequence"); err != nil {
+			if m.Sequence, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Sequence"); err != nil {
 				return err
 			}
-			m.Sequence = uint64(varint)
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Checkpoint"); err != nil {
@@ -7684,17 +7203,13 @@ func (m *Forward) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Lease"); err != nil {
+			if m.Lease, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Lease"); err != nil {
 				return err
 			}
-			m.Lease = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "AckId"); err != nil {
+			if m.AckId, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "AckId"); err != nil {
 				return err
 			}
-			m.AckId = uint64(varint)
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Envelope"); err != nil {
@@ -7716,22 +7231,13 @@ func (m *Forward) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			v = int(varint)
 			m.DeadLetter = bool(v != 0)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "RelayedHops"); err != nil {
+			if m.RelayedHops, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "RelayedHops"); err != nil {
 				return err
 			}
-			m.RelayedHops = uint64(varint)
 		case 6:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Mismatch"); err != nil {
+			if m.Mismatch, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Mismatch"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Mismatch = stringValue
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err

@@ -110,11 +110,7 @@ func (m *LastHour) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Latest {
 		i--
-		if m.Latest {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x8
 	}
@@ -193,11 +189,7 @@ func (m *TopSellers) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Latest {
 		i--
-		if m.Latest {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x10
 	}
@@ -773,11 +765,9 @@ func (m *Sold) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Units"); err != nil {
+			if m.Units, iNdEx, err = decode.Int[int32](dAtA, iNdEx, wireType, "Units"); err != nil {
 				return err
 			}
-			m.Units = int32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -795,7 +785,7 @@ func (m *Idle) UnmarshalVT(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "Idle")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "Idle")
 		if err != nil {
 			return err
 		}
@@ -856,24 +846,17 @@ func (m *Sales) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Product"); err != nil {
+			if m.Product, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Product"); err != nil {
 				return err
 			}
-			m.Product = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Units"); err != nil {
+			if m.Units, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Units"); err != nil {
 				return err
 			}
-			m.Units = int64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Late"); err != nil {
+			if m.Late, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Late"); err != nil {
 				return err
 			}
-			m.Late = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -898,11 +881,9 @@ func (m *TopSellers) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Limit"); err != nil {
+			if m.Limit, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Limit"); err != nil {
 				return err
 			}
-			m.Limit = uint32(varint)
 		case 2:
 			var v int
 			var varint uint64
@@ -980,11 +961,9 @@ func (m *Surge) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Units"); err != nil {
+			if m.Units, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Units"); err != nil {
 				return err
 			}
-			m.Units = int64(varint)
 		case 3:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "Expected")
@@ -1020,23 +999,17 @@ func (m *Minute) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "StartMicros"); err != nil {
+			if m.StartMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "StartMicros"); err != nil {
 				return err
 			}
-			m.StartMicros = int64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "EndMicros"); err != nil {
+			if m.EndMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "EndMicros"); err != nil {
 				return err
 			}
-			m.EndMicros = int64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Units"); err != nil {
+			if m.Units, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Units"); err != nil {
 				return err
 			}
-			m.Units = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1108,11 +1081,9 @@ func (m *Demand) UnmarshalVT(dAtA []byte) (err error) {
 				return decode.WrongType(wireType, "Clock")
 			}
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Late"); err != nil {
+			if m.Late, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Late"); err != nil {
 				return err
 			}
-			m.Late = uint64(varint)
 		case 4:
 			var v int64
 			var varint uint64
@@ -1122,17 +1093,13 @@ func (m *Demand) UnmarshalVT(dAtA []byte) (err error) {
 			v = int64(varint)
 			m.FirstMinute = &v
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "NewestMinute"); err != nil {
+			if m.NewestMinute, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "NewestMinute"); err != nil {
 				return err
 			}
-			m.NewestMinute = int64(varint)
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "SurgeMinute"); err != nil {
+			if m.SurgeMinute, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "SurgeMinute"); err != nil {
 				return err
 			}
-			m.SurgeMinute = int64(varint)
 		case 7:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Nominated"); err != nil {
@@ -1169,17 +1136,13 @@ func (m *Nominate) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Minute"); err != nil {
+			if m.Minute, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Minute"); err != nil {
 				return err
 			}
-			m.Minute = int64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Units"); err != nil {
+			if m.Units, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Units"); err != nil {
 				return err
 			}
-			m.Units = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err

@@ -11,7 +11,6 @@ import (
 	protohelpers "github.com/planetscale/vtprotobuf/protohelpers"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	io "io"
-	unsafe "unsafe"
 )
 
 const (
@@ -72,11 +71,7 @@ func (m *Part) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Filled {
 		i--
-		if m.Filled {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x28
 	}
@@ -147,11 +142,7 @@ func (m *Range) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Final {
 		i--
-		if m.Final {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x10
 	}
@@ -750,11 +741,9 @@ func (m *Part) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Revision"); err != nil {
+			if m.Revision, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Revision"); err != nil {
 				return err
 			}
-			m.Revision = uint64(varint)
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Ranges"); err != nil {
@@ -766,17 +755,13 @@ func (m *Part) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Events"); err != nil {
+			if m.Events, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Events"); err != nil {
 				return err
 			}
-			m.Events = uint64(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ExpiredBefore"); err != nil {
+			if m.ExpiredBefore, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "ExpiredBefore"); err != nil {
 				return err
 			}
-			m.ExpiredBefore = int64(varint)
 		case 5:
 			var v int
 			var varint uint64
@@ -849,17 +834,13 @@ func (m *Range) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Final = bool(v != 0)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "UsedIndex"); err != nil {
+			if m.UsedIndex, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "UsedIndex"); err != nil {
 				return err
 			}
-			m.UsedIndex = uint64(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "UsedOrdinal"); err != nil {
+			if m.UsedOrdinal, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "UsedOrdinal"); err != nil {
 				return err
 			}
-			m.UsedOrdinal = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -927,11 +908,9 @@ func (m *Advance) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Revision"); err != nil {
+			if m.Revision, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Revision"); err != nil {
 				return err
 			}
-			m.Revision = uint64(varint)
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Ranges"); err != nil {
@@ -943,35 +922,25 @@ func (m *Advance) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Events"); err != nil {
+			if m.Events, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Events"); err != nil {
 				return err
 			}
-			m.Events = uint64(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ExpiredBefore"); err != nil {
+			if m.ExpiredBefore, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "ExpiredBefore"); err != nil {
 				return err
 			}
-			m.ExpiredBefore = int64(varint)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Deletions"); err != nil {
+			if m.Deletions, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Deletions"); err != nil {
 				return err
 			}
-			m.Deletions = uint64(varint)
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Shard"); err != nil {
+			if m.Shard, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Shard"); err != nil {
 				return err
 			}
-			m.Shard = uint64(varint)
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Index"); err != nil {
+			if m.Index, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Index"); err != nil {
 				return err
 			}
-			m.Index = uint64(varint)
 		case 8:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Deliveries"); err != nil {
@@ -1067,12 +1036,9 @@ func (m *Opening) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Key"); err != nil {
+			if m.Key, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Key"); err != nil {
 				return err
 			}
-			m.Key = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Open"); err != nil {
@@ -1119,11 +1085,9 @@ func (m *Deletion) UnmarshalVT(dAtA []byte) (err error) {
 			m.Hash = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
 			iNdEx += 8
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Seq"); err != nil {
+			if m.Seq, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Seq"); err != nil {
 				return err
 			}
-			m.Seq = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1148,12 +1112,9 @@ func (m *KeptEvents) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Type"); err != nil {
+			if m.Type, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Type"); err != nil {
 				return err
 			}
-			m.Type = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			if wireType == 1 {
 				var v uint64
@@ -1209,11 +1170,9 @@ func (m *Deleted) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Time"); err != nil {
+			if m.Time, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Time"); err != nil {
 				return err
 			}
-			m.Time = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1231,7 +1190,7 @@ func (m *Discard) UnmarshalVT(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "Discard")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "Discard")
 		if err != nil {
 			return err
 		}
@@ -1261,11 +1220,9 @@ func (m *Part) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Revision"); err != nil {
+			if m.Revision, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Revision"); err != nil {
 				return err
 			}
-			m.Revision = uint64(varint)
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Ranges"); err != nil {
@@ -1277,17 +1234,13 @@ func (m *Part) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Events"); err != nil {
+			if m.Events, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Events"); err != nil {
 				return err
 			}
-			m.Events = uint64(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ExpiredBefore"); err != nil {
+			if m.ExpiredBefore, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "ExpiredBefore"); err != nil {
 				return err
 			}
-			m.ExpiredBefore = int64(varint)
 		case 5:
 			var v int
 			var varint uint64
@@ -1360,17 +1313,13 @@ func (m *Range) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Final = bool(v != 0)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "UsedIndex"); err != nil {
+			if m.UsedIndex, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "UsedIndex"); err != nil {
 				return err
 			}
-			m.UsedIndex = uint64(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "UsedOrdinal"); err != nil {
+			if m.UsedOrdinal, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "UsedOrdinal"); err != nil {
 				return err
 			}
-			m.UsedOrdinal = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1438,11 +1387,9 @@ func (m *Advance) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Revision"); err != nil {
+			if m.Revision, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Revision"); err != nil {
 				return err
 			}
-			m.Revision = uint64(varint)
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Ranges"); err != nil {
@@ -1454,35 +1401,25 @@ func (m *Advance) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Events"); err != nil {
+			if m.Events, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Events"); err != nil {
 				return err
 			}
-			m.Events = uint64(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ExpiredBefore"); err != nil {
+			if m.ExpiredBefore, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "ExpiredBefore"); err != nil {
 				return err
 			}
-			m.ExpiredBefore = int64(varint)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Deletions"); err != nil {
+			if m.Deletions, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Deletions"); err != nil {
 				return err
 			}
-			m.Deletions = uint64(varint)
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Shard"); err != nil {
+			if m.Shard, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Shard"); err != nil {
 				return err
 			}
-			m.Shard = uint64(varint)
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Index"); err != nil {
+			if m.Index, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Index"); err != nil {
 				return err
 			}
-			m.Index = uint64(varint)
 		case 8:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Deliveries"); err != nil {
@@ -1578,16 +1515,9 @@ func (m *Opening) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Key"); err != nil {
+			if m.Key, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Key"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Key = stringValue
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Open"); err != nil {
@@ -1634,11 +1564,9 @@ func (m *Deletion) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			m.Hash = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
 			iNdEx += 8
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Seq"); err != nil {
+			if m.Seq, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Seq"); err != nil {
 				return err
 			}
-			m.Seq = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1663,16 +1591,9 @@ func (m *KeptEvents) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Type"); err != nil {
+			if m.Type, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Type"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Type = stringValue
-			iNdEx = postIndex
 		case 2:
 			if wireType == 1 {
 				var v uint64
@@ -1728,11 +1649,9 @@ func (m *Deleted) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Time"); err != nil {
+			if m.Time, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Time"); err != nil {
 				return err
 			}
-			m.Time = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1750,7 +1669,7 @@ func (m *Discard) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "Discard")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "Discard")
 		if err != nil {
 			return err
 		}

@@ -510,18 +510,13 @@ func (m *BacktestTask) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Release"); err != nil {
+			if m.Release, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Release"); err != nil {
 				return err
 			}
-			m.Release = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Revision"); err != nil {
+			if m.Revision, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Revision"); err != nil {
 				return err
 			}
-			m.Revision = uint64(varint)
 		case 4:
 			if wireType == 1 {
 				var v uint64
@@ -577,17 +572,13 @@ func (m *BacktestPart) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Tested"); err != nil {
+			if m.Tested, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Tested"); err != nil {
 				return err
 			}
-			m.Tested = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Read"); err != nil {
+			if m.Read, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Read"); err != nil {
 				return err
 			}
-			m.Read = uint64(varint)
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Sorted"); err != nil {
@@ -609,11 +600,9 @@ func (m *BacktestPart) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Pass"); err != nil {
+			if m.Pass, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Pass"); err != nil {
 				return err
 			}
-			m.Pass = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -693,35 +682,25 @@ func (m *BacktestCounts) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "First"); err != nil {
+			if m.First, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "First"); err != nil {
 				return err
 			}
-			m.First = int64(varint)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Last"); err != nil {
+			if m.Last, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Last"); err != nil {
 				return err
 			}
-			m.Last = int64(varint)
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Undecided"); err != nil {
+			if m.Undecided, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Undecided"); err != nil {
 				return err
 			}
-			m.Undecided = uint64(varint)
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Corrected"); err != nil {
+			if m.Corrected, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Corrected"); err != nil {
 				return err
 			}
-			m.Corrected = uint64(varint)
 		case 8:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Unpriced"); err != nil {
+			if m.Unpriced, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Unpriced"); err != nil {
 				return err
 			}
-			m.Unpriced = uint64(varint)
 		case 9:
 			if wireType == 0 {
 				var v uint64
@@ -871,11 +850,9 @@ func (m *BacktestUse) UnmarshalVT(dAtA []byte) (err error) {
 				return decode.WrongType(wireType, "Position")
 			}
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Order"); err != nil {
+			if m.Order, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Order"); err != nil {
 				return err
 			}
-			m.Order = uint32(varint)
 		case 3:
 			if wireType == 0 {
 				var v uint64

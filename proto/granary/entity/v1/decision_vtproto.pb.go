@@ -204,11 +204,7 @@ func (m *LinkAlias) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Removed {
 		i--
-		if m.Removed {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x10
 	}
@@ -545,11 +541,7 @@ func (m *Verdict) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Dated {
 		i--
-		if m.Dated {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x1
 		i--
@@ -564,11 +556,7 @@ func (m *Verdict) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.LostAmount {
 		i--
-		if m.LostAmount {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x1
 		i--
@@ -586,31 +574,19 @@ func (m *Verdict) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Adjusts {
 		i--
-		if m.Adjusts {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x70
 	}
 	if m.Fact {
 		i--
-		if m.Fact {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x68
 	}
 	if m.CountedFalse {
 		i--
-		if m.CountedFalse {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x60
 	}
@@ -678,21 +654,13 @@ func (m *Verdict) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Sampled {
 		i--
-		if m.Sampled {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x20
 	}
 	if m.Open {
 		i--
-		if m.Open {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x18
 	}
@@ -752,21 +720,13 @@ func (m *Voiding) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Counted {
 		i--
-		if m.Counted {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x28
 	}
 	if m.Withheld {
 		i--
-		if m.Withheld {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x20
 	}
@@ -865,21 +825,13 @@ func (m *Open) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Stopped {
 		i--
-		if m.Stopped {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x70
 	}
 	if m.Unjudged {
 		i--
-		if m.Unjudged {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x68
 	}
@@ -902,11 +854,7 @@ func (m *Open) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Preselected {
 		i--
-		if m.Preselected {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x50
 	}
@@ -927,11 +875,7 @@ func (m *Open) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Backfill {
 		i--
-		if m.Backfill {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x38
 	}
@@ -1064,11 +1008,7 @@ func (m *FetchDue) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Check {
 		i--
-		if m.Check {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x10
 	}
@@ -1107,11 +1047,7 @@ func (m *Fetched) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Gone {
 		i--
-		if m.Gone {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x10
 	}
@@ -1249,11 +1185,7 @@ func (m *Trainer) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.AllowsForStops {
 		i--
-		if m.AllowsForStops {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x58
 	}
@@ -1273,11 +1205,7 @@ func (m *Trainer) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.WeighsYoung {
 		i--
-		if m.WeighsYoung {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x40
 	}
@@ -1311,11 +1239,7 @@ func (m *Trainer) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Offline {
 		i--
-		if m.Offline {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x20
 	}
@@ -1384,11 +1308,7 @@ func (m *Training) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.OtherwiseFalse {
 		i--
-		if m.OtherwiseFalse {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x10
 	}
@@ -1458,11 +1378,7 @@ func (m *Supply) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Last {
 		i--
-		if m.Last {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x18
 	}
@@ -1591,11 +1507,7 @@ func (m *OutdatedResponse) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Busy {
 		i--
-		if m.Busy {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x20
 	}
@@ -1741,21 +1653,13 @@ func (m *PastEvents) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Unordered {
 		i--
-		if m.Unordered {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x20
 	}
 	if m.Decided {
 		i--
-		if m.Decided {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x18
 	}
@@ -1799,21 +1703,13 @@ func (m *Offer) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Void {
 		i--
-		if m.Void {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x28
 	}
 	if m.Imported {
 		i--
-		if m.Imported {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x20
 	}
@@ -2183,11 +2079,7 @@ func (m *ChangeLists) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Shorten {
 		i--
-		if m.Shorten {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x30
 	}
@@ -2198,21 +2090,13 @@ func (m *ChangeLists) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Blocked {
 		i--
-		if m.Blocked {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x20
 	}
 	if m.Remove {
 		i--
-		if m.Remove {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x18
 	}
@@ -3228,11 +3112,9 @@ func (m *Case) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Repeats"); err != nil {
+			if m.Repeats, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Repeats"); err != nil {
 				return err
 			}
-			m.Repeats = uint32(varint)
 		case 4:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Flag"); err != nil {
@@ -3246,17 +3128,13 @@ func (m *Case) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "FetchReminder"); err != nil {
+			if m.FetchReminder, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "FetchReminder"); err != nil {
 				return err
 			}
-			m.FetchReminder = uint64(varint)
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Retracted"); err != nil {
+			if m.Retracted, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Retracted"); err != nil {
 				return err
 			}
-			m.Retracted = int64(varint)
 		case 7:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Successor"); err != nil {
@@ -3393,7 +3271,7 @@ func (m *RenewAlias) UnmarshalVT(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "RenewAlias")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "RenewAlias")
 		if err != nil {
 			return err
 		}
@@ -3416,7 +3294,7 @@ func (m *EraseAlias) UnmarshalVT(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "EraseAlias")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "EraseAlias")
 		if err != nil {
 			return err
 		}
@@ -3479,11 +3357,9 @@ func (m *Remnant) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Arrived"); err != nil {
+			if m.Arrived, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Arrived"); err != nil {
 				return err
 			}
-			m.Arrived = int64(varint)
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Labels"); err != nil {
@@ -3591,18 +3467,13 @@ func (m *WaitingRetraction) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Owner"); err != nil {
+			if m.Owner, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Owner"); err != nil {
 				return err
 			}
-			m.Owner = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Arrived"); err != nil {
+			if m.Arrived, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Arrived"); err != nil {
 				return err
 			}
-			m.Arrived = int64(varint)
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Label"); err != nil {
@@ -3686,11 +3557,9 @@ func (m *Verdict) UnmarshalVT(dAtA []byte) (err error) {
 			b := bool(v != 0)
 			m.Applied = &b
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Since"); err != nil {
+			if m.Since, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Since"); err != nil {
 				return err
 			}
-			m.Since = int64(varint)
 		case 7:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Waiting"); err != nil {
@@ -3785,11 +3654,9 @@ func (m *Verdict) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.LostAmount = bool(v != 0)
 		case 17:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "OldestSeries"); err != nil {
+			if m.OldestSeries, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "OldestSeries"); err != nil {
 				return err
 			}
-			m.OldestSeries = int64(varint)
 		case 18:
 			var v int
 			var varint uint64
@@ -3927,11 +3794,9 @@ func (m *KeepValues) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Arrived"); err != nil {
+			if m.Arrived, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Arrived"); err != nil {
 				return err
 			}
-			m.Arrived = int64(varint)
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Supplied"); err != nil {
@@ -3978,24 +3843,17 @@ func (m *Open) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Time"); err != nil {
+			if m.Time, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Time"); err != nil {
 				return err
 			}
-			m.Time = int64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Arrived"); err != nil {
+			if m.Arrived, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Arrived"); err != nil {
 				return err
 			}
-			m.Arrived = int64(varint)
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Owner"); err != nil {
+			if m.Owner, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Owner"); err != nil {
 				return err
 			}
-			m.Owner = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 5:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Judgment"); err != nil {
@@ -4039,11 +3897,9 @@ func (m *Open) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 9:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Seq"); err != nil {
+			if m.Seq, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Seq"); err != nil {
 				return err
 			}
-			m.Seq = uint64(varint)
 		case 10:
 			var v int
 			var varint uint64
@@ -4063,11 +3919,9 @@ func (m *Open) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 12:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "CopyOf"); err != nil {
+			if m.CopyOf, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "CopyOf"); err != nil {
 				return err
 			}
-			m.CopyOf = uint64(varint)
 		case 13:
 			var v int
 			var varint uint64
@@ -4118,30 +3972,21 @@ func (m *Fetch) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Owner"); err != nil {
+			if m.Owner, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Owner"); err != nil {
 				return err
 			}
-			m.Owner = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Seq"); err != nil {
+			if m.Seq, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Seq"); err != nil {
 				return err
 			}
-			m.Seq = uint64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Age"); err != nil {
+			if m.Age, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Age"); err != nil {
 				return err
 			}
-			m.Age = int64(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Check"); err != nil {
+			if m.Check, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Check"); err != nil {
 				return err
 			}
-			m.Check = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -4166,11 +4011,9 @@ func (m *FetchDue) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Attempts"); err != nil {
+			if m.Attempts, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Attempts"); err != nil {
 				return err
 			}
-			m.Attempts = uint32(varint)
 		case 2:
 			var v int
 			var varint uint64
@@ -4256,18 +4099,13 @@ func (m *Close) UnmarshalVT(dAtA []byte) (err error) {
 			m.Owner = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
 			iNdEx += 8
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Through"); err != nil {
+			if m.Through, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Through"); err != nil {
 				return err
 			}
-			m.Through = int64(varint)
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Review"); err != nil {
+			if m.Review, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Review"); err != nil {
 				return err
 			}
-			m.Review = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Remnant"); err != nil {
@@ -4462,11 +4300,9 @@ func (m *Trainer) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.WeighsYoung = bool(v != 0)
 		case 9:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "InputsVersion"); err != nil {
+			if m.InputsVersion, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "InputsVersion"); err != nil {
 				return err
 			}
-			m.InputsVersion = uint32(varint)
 		case 10:
 			if wireType == 5 {
 				var v uint32
@@ -4548,11 +4384,9 @@ func (m *Training) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.OtherwiseFalse = bool(v != 0)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "After"); err != nil {
+			if m.After, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "After"); err != nil {
 				return err
 			}
-			m.After = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -4626,11 +4460,9 @@ func (m *Supply) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Last = bool(v != 0)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "InputsVersion"); err != nil {
+			if m.InputsVersion, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "InputsVersion"); err != nil {
 				return err
 			}
-			m.InputsVersion = uint32(varint)
 		case 5:
 			if wireType == 5 {
 				var v uint32
@@ -4698,18 +4530,13 @@ func (m *OutdatedRequest) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Key"); err != nil {
+			if m.Key, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Key"); err != nil {
 				return err
 			}
-			m.Key = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "InputsVersion"); err != nil {
+			if m.InputsVersion, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "InputsVersion"); err != nil {
 				return err
 			}
-			m.InputsVersion = uint32(varint)
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Order"); err != nil {
@@ -4756,11 +4583,9 @@ func (m *OutdatedResponse) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "InputsVersion"); err != nil {
+			if m.InputsVersion, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "InputsVersion"); err != nil {
 				return err
 			}
-			m.InputsVersion = uint32(varint)
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Training"); err != nil {
@@ -4825,47 +4650,33 @@ func (m *HistoryOrder) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Watermark"); err != nil {
+			if m.Watermark, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Watermark"); err != nil {
 				return err
 			}
-			m.Watermark = int64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "From"); err != nil {
+			if m.From, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "From"); err != nil {
 				return err
 			}
-			m.From = int64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Through"); err != nil {
+			if m.Through, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Through"); err != nil {
 				return err
 			}
-			m.Through = int64(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Revision"); err != nil {
+			if m.Revision, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Revision"); err != nil {
 				return err
 			}
-			m.Revision = uint32(varint)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Revised"); err != nil {
+			if m.Revised, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Revised"); err != nil {
 				return err
 			}
-			m.Revised = int64(varint)
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Noted"); err != nil {
+			if m.Noted, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Noted"); err != nil {
 				return err
 			}
-			m.Noted = int64(varint)
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "NotedFirst"); err != nil {
+			if m.NotedFirst, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "NotedFirst"); err != nil {
 				return err
 			}
-			m.NotedFirst = int64(varint)
 		case 8:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "ImportHash")
@@ -4877,11 +4688,9 @@ func (m *HistoryOrder) UnmarshalVT(dAtA []byte) (err error) {
 			m.ImportHash = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
 			iNdEx += 8
 		case 9:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "BeforeImport"); err != nil {
+			if m.BeforeImport, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "BeforeImport"); err != nil {
 				return err
 			}
-			m.BeforeImport = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -4906,17 +4715,13 @@ func (m *PastEvents) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "First"); err != nil {
+			if m.First, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "First"); err != nil {
 				return err
 			}
-			m.First = int64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Last"); err != nil {
+			if m.Last, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Last"); err != nil {
 				return err
 			}
-			m.Last = int64(varint)
 		case 3:
 			var v int
 			var varint uint64
@@ -4934,11 +4739,9 @@ func (m *PastEvents) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Unordered = bool(v != 0)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Duration"); err != nil {
+			if m.Duration, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Duration"); err != nil {
 				return err
 			}
-			m.Duration = int64(varint)
 		case 6:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "ImportHash")
@@ -4985,11 +4788,9 @@ func (m *Offer) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Time"); err != nil {
+			if m.Time, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Time"); err != nil {
 				return err
 			}
-			m.Time = int64(varint)
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "LiveModels"); err != nil {
@@ -5092,12 +4893,9 @@ func (m *Model) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			if wireType == 5 {
 				var v uint32
@@ -5130,11 +4928,9 @@ func (m *Model) UnmarshalVT(dAtA []byte) (err error) {
 				return decode.WrongType(wireType, "Columns")
 			}
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Training"); err != nil {
+			if m.Training, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Training"); err != nil {
 				return err
 			}
-			m.Training = uint64(varint)
 		case 4:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Trees"); err != nil {
@@ -5264,12 +5060,9 @@ func (m *ListedKeys) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Keys"); err != nil {
@@ -5369,12 +5162,9 @@ func (m *ChangeLists) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Keys"); err != nil {
@@ -5399,11 +5189,9 @@ func (m *ChangeLists) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Blocked = bool(v != 0)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Until"); err != nil {
+			if m.Until, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Until"); err != nil {
 				return err
 			}
-			m.Until = int64(varint)
 		case 6:
 			var v int
 			var varint uint64
@@ -5436,17 +5224,13 @@ func (m *ListsChanged) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Changed"); err != nil {
+			if m.Changed, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Changed"); err != nil {
 				return err
 			}
-			m.Changed = uint32(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Kept"); err != nil {
+			if m.Kept, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Kept"); err != nil {
 				return err
 			}
-			m.Kept = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -5493,11 +5277,9 @@ func (m *Case) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Repeats"); err != nil {
+			if m.Repeats, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Repeats"); err != nil {
 				return err
 			}
-			m.Repeats = uint32(varint)
 		case 4:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Flag"); err != nil {
@@ -5511,17 +5293,13 @@ func (m *Case) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "FetchReminder"); err != nil {
+			if m.FetchReminder, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "FetchReminder"); err != nil {
 				return err
 			}
-			m.FetchReminder = uint64(varint)
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Retracted"); err != nil {
+			if m.Retracted, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Retracted"); err != nil {
 				return err
 			}
-			m.Retracted = int64(varint)
 		case 7:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Successor"); err != nil {
@@ -5658,7 +5436,7 @@ func (m *RenewAlias) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "RenewAlias")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "RenewAlias")
 		if err != nil {
 			return err
 		}
@@ -5681,7 +5459,7 @@ func (m *EraseAlias) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "EraseAlias")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "EraseAlias")
 		if err != nil {
 			return err
 		}
@@ -5744,11 +5522,9 @@ func (m *Remnant) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Arrived"); err != nil {
+			if m.Arrived, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Arrived"); err != nil {
 				return err
 			}
-			m.Arrived = int64(varint)
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Labels"); err != nil {
@@ -5856,22 +5632,13 @@ func (m *WaitingRetraction) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Owner"); err != nil {
+			if m.Owner, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Owner"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Owner = stringValue
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Arrived"); err != nil {
+			if m.Arrived, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Arrived"); err != nil {
 				return err
 			}
-			m.Arrived = int64(varint)
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Label"); err != nil {
@@ -5955,11 +5722,9 @@ func (m *Verdict) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			b := bool(v != 0)
 			m.Applied = &b
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Since"); err != nil {
+			if m.Since, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Since"); err != nil {
 				return err
 			}
-			m.Since = int64(varint)
 		case 7:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Waiting"); err != nil {
@@ -6054,11 +5819,9 @@ func (m *Verdict) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			v = int(varint)
 			m.LostAmount = bool(v != 0)
 		case 17:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "OldestSeries"); err != nil {
+			if m.OldestSeries, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "OldestSeries"); err != nil {
 				return err
 			}
-			m.OldestSeries = int64(varint)
 		case 18:
 			var v int
 			var varint uint64
@@ -6196,11 +5959,9 @@ func (m *KeepValues) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Arrived"); err != nil {
+			if m.Arrived, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Arrived"); err != nil {
 				return err
 			}
-			m.Arrived = int64(varint)
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Supplied"); err != nil {
@@ -6244,28 +6005,17 @@ func (m *Open) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Time"); err != nil {
+			if m.Time, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Time"); err != nil {
 				return err
 			}
-			m.Time = int64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Arrived"); err != nil {
+			if m.Arrived, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Arrived"); err != nil {
 				return err
 			}
-			m.Arrived = int64(varint)
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Owner"); err != nil {
+			if m.Owner, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Owner"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Owner = stringValue
-			iNdEx = postIndex
 		case 5:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Judgment"); err != nil {
@@ -6309,11 +6059,9 @@ func (m *Open) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 9:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Seq"); err != nil {
+			if m.Seq, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Seq"); err != nil {
 				return err
 			}
-			m.Seq = uint64(varint)
 		case 10:
 			var v int
 			var varint uint64
@@ -6333,11 +6081,9 @@ func (m *Open) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 12:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "CopyOf"); err != nil {
+			if m.CopyOf, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "CopyOf"); err != nil {
 				return err
 			}
-			m.CopyOf = uint64(varint)
 		case 13:
 			var v int
 			var varint uint64
@@ -6385,34 +6131,21 @@ func (m *Fetch) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Owner"); err != nil {
+			if m.Owner, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Owner"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Owner = stringValue
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Seq"); err != nil {
+			if m.Seq, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Seq"); err != nil {
 				return err
 			}
-			m.Seq = uint64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Age"); err != nil {
+			if m.Age, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Age"); err != nil {
 				return err
 			}
-			m.Age = int64(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Check"); err != nil {
+			if m.Check, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Check"); err != nil {
 				return err
 			}
-			m.Check = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -6437,11 +6170,9 @@ func (m *FetchDue) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Attempts"); err != nil {
+			if m.Attempts, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Attempts"); err != nil {
 				return err
 			}
-			m.Attempts = uint32(varint)
 		case 2:
 			var v int
 			var varint uint64
@@ -6527,22 +6258,13 @@ func (m *Close) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			m.Owner = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
 			iNdEx += 8
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Through"); err != nil {
+			if m.Through, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Through"); err != nil {
 				return err
 			}
-			m.Through = int64(varint)
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Review"); err != nil {
+			if m.Review, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Review"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Review = stringValue
-			iNdEx = postIndex
 		case 4:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Remnant"); err != nil {
@@ -6741,11 +6463,9 @@ func (m *Trainer) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			v = int(varint)
 			m.WeighsYoung = bool(v != 0)
 		case 9:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "InputsVersion"); err != nil {
+			if m.InputsVersion, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "InputsVersion"); err != nil {
 				return err
 			}
-			m.InputsVersion = uint32(varint)
 		case 10:
 			if wireType == 5 {
 				var v uint32
@@ -6827,11 +6547,9 @@ func (m *Training) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			v = int(varint)
 			m.OtherwiseFalse = bool(v != 0)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "After"); err != nil {
+			if m.After, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "After"); err != nil {
 				return err
 			}
-			m.After = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -6905,11 +6623,9 @@ func (m *Supply) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Last = bool(v != 0)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "InputsVersion"); err != nil {
+			if m.InputsVersion, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "InputsVersion"); err != nil {
 				return err
 			}
-			m.InputsVersion = uint32(varint)
 		case 5:
 			if wireType == 5 {
 				var v uint32
@@ -6977,22 +6693,13 @@ func (m *OutdatedRequest) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Key"); err != nil {
+			if m.Key, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Key"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Key = stringValue
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "InputsVersion"); err != nil {
+			if m.InputsVersion, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "InputsVersion"); err != nil {
 				return err
 			}
-			m.InputsVersion = uint32(varint)
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Order"); err != nil {
@@ -7039,11 +6746,9 @@ func (m *OutdatedResponse) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "InputsVersion"); err != nil {
+			if m.InputsVersion, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "InputsVersion"); err != nil {
 				return err
 			}
-			m.InputsVersion = uint32(varint)
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Training"); err != nil {
@@ -7108,47 +6813,33 @@ func (m *HistoryOrder) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Watermark"); err != nil {
+			if m.Watermark, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Watermark"); err != nil {
 				return err
 			}
-			m.Watermark = int64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "From"); err != nil {
+			if m.From, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "From"); err != nil {
 				return err
 			}
-			m.From = int64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Through"); err != nil {
+			if m.Through, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Through"); err != nil {
 				return err
 			}
-			m.Through = int64(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Revision"); err != nil {
+			if m.Revision, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Revision"); err != nil {
 				return err
 			}
-			m.Revision = uint32(varint)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Revised"); err != nil {
+			if m.Revised, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Revised"); err != nil {
 				return err
 			}
-			m.Revised = int64(varint)
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Noted"); err != nil {
+			if m.Noted, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Noted"); err != nil {
 				return err
 			}
-			m.Noted = int64(varint)
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "NotedFirst"); err != nil {
+			if m.NotedFirst, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "NotedFirst"); err != nil {
 				return err
 			}
-			m.NotedFirst = int64(varint)
 		case 8:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "ImportHash")
@@ -7160,11 +6851,9 @@ func (m *HistoryOrder) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			m.ImportHash = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
 			iNdEx += 8
 		case 9:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "BeforeImport"); err != nil {
+			if m.BeforeImport, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "BeforeImport"); err != nil {
 				return err
 			}
-			m.BeforeImport = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -7189,17 +6878,13 @@ func (m *PastEvents) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "First"); err != nil {
+			if m.First, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "First"); err != nil {
 				return err
 			}
-			m.First = int64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Last"); err != nil {
+			if m.Last, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Last"); err != nil {
 				return err
 			}
-			m.Last = int64(varint)
 		case 3:
 			var v int
 			var varint uint64
@@ -7217,11 +6902,9 @@ func (m *PastEvents) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Unordered = bool(v != 0)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Duration"); err != nil {
+			if m.Duration, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Duration"); err != nil {
 				return err
 			}
-			m.Duration = int64(varint)
 		case 6:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "ImportHash")
@@ -7268,11 +6951,9 @@ func (m *Offer) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Time"); err != nil {
+			if m.Time, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Time"); err != nil {
 				return err
 			}
-			m.Time = int64(varint)
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "LiveModels"); err != nil {
@@ -7379,16 +7060,9 @@ func (m *Model) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Name = stringValue
-			iNdEx = postIndex
 		case 2:
 			if wireType == 5 {
 				var v uint32
@@ -7421,11 +7095,9 @@ func (m *Model) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 				return decode.WrongType(wireType, "Columns")
 			}
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Training"); err != nil {
+			if m.Training, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Training"); err != nil {
 				return err
 			}
-			m.Training = uint64(varint)
 		case 4:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Trees"); err != nil {
@@ -7559,16 +7231,9 @@ func (m *ListedKeys) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Name = stringValue
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Keys"); err != nil {
@@ -7672,16 +7337,9 @@ func (m *ChangeLists) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Name = stringValue
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Keys"); err != nil {
@@ -7710,11 +7368,9 @@ func (m *ChangeLists) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Blocked = bool(v != 0)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Until"); err != nil {
+			if m.Until, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Until"); err != nil {
 				return err
 			}
-			m.Until = int64(varint)
 		case 6:
 			var v int
 			var varint uint64
@@ -7747,17 +7403,13 @@ func (m *ListsChanged) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Changed"); err != nil {
+			if m.Changed, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Changed"); err != nil {
 				return err
 			}
-			m.Changed = uint32(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Kept"); err != nil {
+			if m.Kept, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Kept"); err != nil {
 				return err
 			}
-			m.Kept = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err

@@ -243,41 +243,25 @@ func (m *Shape) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Adjusted {
 		i--
-		if m.Adjusted {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x68
 	}
 	if m.First {
 		i--
-		if m.First {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x60
 	}
 	if m.Labels {
 		i--
-		if m.Labels {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x58
 	}
 	if m.Texts {
 		i--
-		if m.Texts {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x50
 	}
@@ -288,61 +272,37 @@ func (m *Shape) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Top {
 		i--
-		if m.Top {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x40
 	}
 	if m.Quantiles {
 		i--
-		if m.Quantiles {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x38
 	}
 	if m.Distinct {
 		i--
-		if m.Distinct {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x30
 	}
 	if m.Moments {
 		i--
-		if m.Moments {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x28
 	}
 	if m.Doubles {
 		i--
-		if m.Doubles {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x20
 	}
 	if m.AllTime {
 		i--
-		if m.AllTime {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x18
 	}
@@ -809,11 +769,7 @@ func (m *Event) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.ForActors {
 		i--
-		if m.ForActors {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x1
 		i--
@@ -872,11 +828,7 @@ func (m *Event) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.PredatesFeed {
 		i--
-		if m.PredatesFeed {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x60
 	}
@@ -918,11 +870,7 @@ func (m *Event) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Verdict {
 		i--
-		if m.Verdict {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x38
 	}
@@ -938,11 +886,7 @@ func (m *Event) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Live {
 		i--
-		if m.Live {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x28
 	}
@@ -958,11 +902,7 @@ func (m *Event) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.History {
 		i--
-		if m.History {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x18
 	}
@@ -1055,21 +995,13 @@ func (m *Attempt) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Requeue {
 		i--
-		if m.Requeue {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x18
 	}
 	if m.MayPostpone {
 		i--
-		if m.MayPostpone {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x10
 	}
@@ -1297,11 +1229,7 @@ func (m *Label) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Fact {
 		i--
-		if m.Fact {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x78
 	}
@@ -1312,11 +1240,7 @@ func (m *Label) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Refill {
 		i--
-		if m.Refill {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x68
 	}
@@ -1333,11 +1257,7 @@ func (m *Label) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Publish {
 		i--
-		if m.Publish {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x50
 	}
@@ -1349,11 +1269,7 @@ func (m *Label) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Imported {
 		i--
-		if m.Imported {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x40
 	}
@@ -1369,11 +1285,7 @@ func (m *Label) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Untimed {
 		i--
-		if m.Untimed {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x28
 	}
@@ -1384,11 +1296,7 @@ func (m *Label) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Value {
 		i--
-		if m.Value {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x18
 	}
@@ -1445,11 +1353,7 @@ func (m *Adjustment) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Untimed {
 		i--
-		if m.Untimed {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x10
 	}
@@ -1494,21 +1398,13 @@ func (m *Adjustments) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Void {
 		i--
-		if m.Void {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x30
 	}
 	if m.Incomplete {
 		i--
-		if m.Incomplete {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x28
 	}
@@ -1616,11 +1512,7 @@ func (m *Mark) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Dated {
 		i--
-		if m.Dated {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x50
 	}
@@ -1665,21 +1557,13 @@ func (m *Mark) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Retracted {
 		i--
-		if m.Retracted {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x20
 	}
 	if m.Stopped {
 		i--
-		if m.Stopped {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x18
 	}
@@ -1788,31 +1672,19 @@ func (m *Expected) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Adjusts {
 		i--
-		if m.Adjusts {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x40
 	}
 	if m.Fact {
 		i--
-		if m.Fact {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x38
 	}
 	if m.Rebuilt {
 		i--
-		if m.Rebuilt {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x30
 	}
@@ -1960,11 +1832,7 @@ func (m *Routing) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Located {
 		i--
-		if m.Located {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x1
 		i--
@@ -1986,11 +1854,7 @@ func (m *Routing) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Ranked {
 		i--
-		if m.Ranked {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x1
 		i--
@@ -1998,11 +1862,7 @@ func (m *Routing) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Indexed {
 		i--
-		if m.Indexed {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x1
 		i--
@@ -2010,11 +1870,7 @@ func (m *Routing) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Preselected {
 		i--
-		if m.Preselected {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x1
 		i--
@@ -2061,21 +1917,13 @@ func (m *Routing) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Orphaned {
 		i--
-		if m.Orphaned {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x68
 	}
 	if m.Undecided {
 		i--
-		if m.Undecided {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x60
 	}
@@ -2149,11 +1997,7 @@ func (m *Routing) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Provisional {
 		i--
-		if m.Provisional {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x18
 	}
@@ -2199,11 +2043,7 @@ func (m *Notice) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.NewVersion {
 		i--
-		if m.NewVersion {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x18
 	}
@@ -2253,11 +2093,7 @@ func (m *Flag) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Failed {
 		i--
-		if m.Failed {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x40
 	}
@@ -2276,11 +2112,7 @@ func (m *Flag) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Publish {
 		i--
-		if m.Publish {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x28
 	}
@@ -2391,11 +2223,7 @@ func (m *Stored) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Provisional {
 		i--
-		if m.Provisional {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x10
 	}
@@ -2439,11 +2267,7 @@ func (m *Recheck) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Notified {
 		i--
-		if m.Notified {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x50
 	}
@@ -2466,11 +2290,7 @@ func (m *Recheck) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Undecided {
 		i--
-		if m.Undecided {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x30
 	}
@@ -2585,11 +2405,7 @@ func (m *Update) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.OnlyExisting {
 		i--
-		if m.OnlyExisting {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x20
 	}
@@ -2600,11 +2416,7 @@ func (m *Update) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Backfill {
 		i--
-		if m.Backfill {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x10
 	}
@@ -2735,11 +2547,7 @@ func (m *EvaluateRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Requeue {
 		i--
-		if m.Requeue {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x48
 	}
@@ -2830,11 +2638,7 @@ func (m *EvaluateResponse) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Bypassed {
 		i--
-		if m.Bypassed {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x38
 	}
@@ -2906,11 +2710,7 @@ func (m *BypassRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.End {
 		i--
-		if m.End {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x10
 	}
@@ -2953,11 +2753,7 @@ func (m *BypassResponse) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Holding {
 		i--
-		if m.Holding {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x8
 	}
@@ -3190,21 +2986,13 @@ func (m *Query) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Adjusted {
 		i--
-		if m.Adjusted {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x70
 	}
 	if m.Whole {
 		i--
-		if m.Whole {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x68
 	}
@@ -3215,11 +3003,7 @@ func (m *Query) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Scores {
 		i--
-		if m.Scores {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x58
 	}
@@ -3230,21 +3014,13 @@ func (m *Query) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.ZeroIfEmpty {
 		i--
-		if m.ZeroIfEmpty {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x48
 	}
 	if m.Labels {
 		i--
-		if m.Labels {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x40
 	}
@@ -3319,11 +3095,7 @@ func (m *ReadRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Now {
 		i--
-		if m.Now {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x20
 	}
@@ -3469,11 +3241,7 @@ func (m *InspectRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.WithTimes {
 		i--
-		if m.WithTimes {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x10
 	}
@@ -3830,11 +3598,7 @@ func (m *CopyRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Now {
 		i--
-		if m.Now {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x20
 	}
@@ -5540,35 +5304,25 @@ func (m *Entity) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Born"); err != nil {
+			if m.Born, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Born"); err != nil {
 				return err
 			}
-			m.Born = int64(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Rechecks"); err != nil {
+			if m.Rechecks, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Rechecks"); err != nil {
 				return err
 			}
-			m.Rechecks = uint32(varint)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "RateStart"); err != nil {
+			if m.RateStart, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "RateStart"); err != nil {
 				return err
 			}
-			m.RateStart = int64(varint)
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "RateCount"); err != nil {
+			if m.RateCount, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "RateCount"); err != nil {
 				return err
 			}
-			m.RateCount = uint32(varint)
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "HotSince"); err != nil {
+			if m.HotSince, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "HotSince"); err != nil {
 				return err
 			}
-			m.HotSince = int64(varint)
 		case 8:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Packed"); err != nil {
@@ -5590,17 +5344,13 @@ func (m *Entity) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 10:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Forgotten"); err != nil {
+			if m.Forgotten, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Forgotten"); err != nil {
 				return err
 			}
-			m.Forgotten = int64(varint)
 		case 11:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Retracted"); err != nil {
+			if m.Retracted, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Retracted"); err != nil {
 				return err
 			}
-			m.Retracted = uint64(varint)
 		case 12:
 			if wireType == 0 {
 				var v uint64
@@ -5639,11 +5389,9 @@ func (m *Entity) UnmarshalVT(dAtA []byte) (err error) {
 				return decode.WrongType(wireType, "RetractedSeqs")
 			}
 		case 13:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "LastRemoval"); err != nil {
+			if m.LastRemoval, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "LastRemoval"); err != nil {
 				return err
 			}
-			m.LastRemoval = uint64(varint)
 		case 14:
 			if wireType == 0 {
 				var v uint64
@@ -5705,17 +5453,13 @@ func (m *Layout) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Revision"); err != nil {
+			if m.Revision, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Revision"); err != nil {
 				return err
 			}
-			m.Revision = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "LastSeries"); err != nil {
+			if m.LastSeries, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "LastSeries"); err != nil {
 				return err
 			}
-			m.LastSeries = uint32(varint)
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Shapes"); err != nil {
@@ -5750,11 +5494,9 @@ func (m *Shape) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Id"); err != nil {
+			if m.Id, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Id"); err != nil {
 				return err
 			}
-			m.Id = uint32(varint)
 		case 2:
 			if wireType == 0 {
 				var v int64
@@ -5841,11 +5583,9 @@ func (m *Shape) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Top = bool(v != 0)
 		case 9:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "KeepLast"); err != nil {
+			if m.KeepLast, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "KeepLast"); err != nil {
 				return err
 			}
-			m.KeepLast = uint32(varint)
 		case 10:
 			var v int
 			var varint uint64
@@ -5902,11 +5642,9 @@ func (m *Series) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Id"); err != nil {
+			if m.Id, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Id"); err != nil {
 				return err
 			}
-			m.Id = uint32(varint)
 		case 2:
 			if wireType == 1 {
 				var v int64
@@ -6007,23 +5745,17 @@ func (m *Series) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Newest"); err != nil {
+			if m.Newest, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Newest"); err != nil {
 				return err
 			}
-			m.Newest = int64(varint)
 		case 8:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "FirstGap"); err != nil {
+			if m.FirstGap, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "FirstGap"); err != nil {
 				return err
 			}
-			m.FirstGap = int64(varint)
 		case 9:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "LastGap"); err != nil {
+			if m.LastGap, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "LastGap"); err != nil {
 				return err
 			}
-			m.LastGap = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -6048,23 +5780,17 @@ func (m *Tile) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "First"); err != nil {
+			if m.First, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "First"); err != nil {
 				return err
 			}
-			m.First = int64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Last"); err != nil {
+			if m.Last, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Last"); err != nil {
 				return err
 			}
-			m.Last = int64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Count"); err != nil {
+			if m.Count, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Count"); err != nil {
 				return err
 			}
-			m.Count = uint64(varint)
 		case 4:
 			var v uint64
 			var varint uint64
@@ -6222,11 +5948,9 @@ func (m *Tile) UnmarshalVT(dAtA []byte) (err error) {
 				return decode.WrongType(wireType, "BucketCounts")
 			}
 		case 12:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Coarseness"); err != nil {
+			if m.Coarseness, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Coarseness"); err != nil {
 				return err
 			}
-			m.Coarseness = uint32(varint)
 		case 13:
 			if wireType == 0 {
 				var v uint64
@@ -6332,18 +6056,13 @@ func (m *Tile) UnmarshalVT(dAtA []byte) (err error) {
 			v = (v >> 1) ^ uint64((int64(v&1)<<63)>>63)
 			m.FirstValue = int64(v)
 		case 18:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "FirstText"); err != nil {
+			if m.FirstText, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "FirstText"); err != nil {
 				return err
 			}
-			m.FirstText = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 19:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Stale"); err != nil {
+			if m.Stale, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Stale"); err != nil {
 				return err
 			}
-			m.Stale = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -6368,53 +6087,37 @@ func (m *Marks) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Set"); err != nil {
+			if m.Set, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Set"); err != nil {
 				return err
 			}
-			m.Set = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Withdrawn"); err != nil {
+			if m.Withdrawn, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Withdrawn"); err != nil {
 				return err
 			}
-			m.Withdrawn = uint64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "First"); err != nil {
+			if m.First, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "First"); err != nil {
 				return err
 			}
-			m.First = int64(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Last"); err != nil {
+			if m.Last, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Last"); err != nil {
 				return err
 			}
-			m.Last = int64(varint)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Timed"); err != nil {
+			if m.Timed, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Timed"); err != nil {
 				return err
 			}
-			m.Timed = int64(varint)
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Untimed"); err != nil {
+			if m.Untimed, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Untimed"); err != nil {
 				return err
 			}
-			m.Untimed = int64(varint)
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Joined"); err != nil {
+			if m.Joined, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Joined"); err != nil {
 				return err
 			}
-			m.Joined = uint64(varint)
 		case 8:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Left"); err != nil {
+			if m.Left, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Left"); err != nil {
 				return err
 			}
-			m.Left = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -6439,19 +6142,13 @@ func (m *Event) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Type"); err != nil {
+			if m.Type, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Type"); err != nil {
 				return err
 			}
-			m.Type = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Json"); err != nil {
+			if m.Json, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Json"); err != nil {
 				return err
 			}
-			m.Json = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
 			var v int
 			var varint uint64
@@ -6511,12 +6208,9 @@ func (m *Event) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 9:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "ImportId"); err != nil {
+			if m.ImportId, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "ImportId"); err != nil {
 				return err
 			}
-			m.ImportId = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 10:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "RowLabels"); err != nil {
@@ -6528,11 +6222,9 @@ func (m *Event) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 11:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Time"); err != nil {
+			if m.Time, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Time"); err != nil {
 				return err
 			}
-			m.Time = int64(varint)
 		case 12:
 			var v int
 			var varint uint64
@@ -6648,24 +6340,17 @@ func (m *Sender) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Actor"); err != nil {
+			if m.Actor, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Actor"); err != nil {
 				return err
 			}
-			m.Actor = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Shard"); err != nil {
+			if m.Shard, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Shard"); err != nil {
 				return err
 			}
-			m.Shard = uint64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Index"); err != nil {
+			if m.Index, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Index"); err != nil {
 				return err
 			}
-			m.Index = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -6739,23 +6424,17 @@ func (m *Line) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Seq"); err != nil {
+			if m.Seq, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Seq"); err != nil {
 				return err
 			}
-			m.Seq = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Arrived"); err != nil {
+			if m.Arrived, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Arrived"); err != nil {
 				return err
 			}
-			m.Arrived = int64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Position"); err != nil {
+			if m.Position, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Position"); err != nil {
 				return err
 			}
-			m.Position = uint32(varint)
 		case 4:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "MessageId")
@@ -6809,12 +6488,9 @@ func (m *Lines) UnmarshalVT(dAtA []byte) (err error) {
 			m.Elements = append(m.Elements, string(dAtA[iNdEx:postIndex]))
 			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Id"); err != nil {
+			if m.Id, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Id"); err != nil {
 				return err
 			}
-			m.Id = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -6859,11 +6535,9 @@ func (m *Prefetched) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Seq"); err != nil {
+			if m.Seq, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Seq"); err != nil {
 				return err
 			}
-			m.Seq = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -6898,12 +6572,9 @@ func (m *Label) UnmarshalVT(dAtA []byte) (err error) {
 			m.Id = uint32(binary.LittleEndian.Uint32(dAtA[iNdEx:]))
 			iNdEx += 4
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
 			var v int
 			var varint uint64
@@ -6913,11 +6584,9 @@ func (m *Label) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Value = bool(v != 0)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Time"); err != nil {
+			if m.Time, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Time"); err != nil {
 				return err
 			}
-			m.Time = int64(varint)
 		case 5:
 			var v int
 			var varint uint64
@@ -6927,17 +6596,13 @@ func (m *Label) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Untimed = bool(v != 0)
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Arrived"); err != nil {
+			if m.Arrived, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Arrived"); err != nil {
 				return err
 			}
-			m.Arrived = int64(varint)
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Since"); err != nil {
+			if m.Since, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Since"); err != nil {
 				return err
 			}
-			m.Since = int64(varint)
 		case 8:
 			var v int
 			var varint uint64
@@ -6992,11 +6657,9 @@ func (m *Label) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Refill = bool(v != 0)
 		case 14:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Amounts"); err != nil {
+			if m.Amounts, iNdEx, err = decode.Int[Amounts](dAtA, iNdEx, wireType, "Amounts"); err != nil {
 				return err
 			}
-			m.Amounts = Amounts(varint)
 		case 15:
 			var v int
 			var varint uint64
@@ -7006,18 +6669,13 @@ func (m *Label) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Fact = bool(v != 0)
 		case 16:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "OldestSeries"); err != nil {
+			if m.OldestSeries, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "OldestSeries"); err != nil {
 				return err
 			}
-			m.OldestSeries = int64(varint)
 		case 17:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "AliasOf"); err != nil {
+			if m.AliasOf, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "AliasOf"); err != nil {
 				return err
 			}
-			m.AliasOf = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 18:
 			if wireType != 5 {
 				return decode.WrongType(wireType, "AliasScheme")
@@ -7039,11 +6697,9 @@ func (m *Label) UnmarshalVT(dAtA []byte) (err error) {
 			m.Via = uint32(binary.LittleEndian.Uint32(dAtA[iNdEx:]))
 			iNdEx += 4
 		case 20:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Claimed"); err != nil {
+			if m.Claimed, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Claimed"); err != nil {
 				return err
 			}
-			m.Claimed = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -7068,11 +6724,9 @@ func (m *Adjustment) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Time"); err != nil {
+			if m.Time, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Time"); err != nil {
 				return err
 			}
-			m.Time = int64(varint)
 		case 2:
 			var v int
 			var varint uint64
@@ -7133,17 +6787,13 @@ func (m *Adjustments) UnmarshalVT(dAtA []byte) (err error) {
 			m.Label = uint32(binary.LittleEndian.Uint32(dAtA[iNdEx:]))
 			iNdEx += 4
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "After"); err != nil {
+			if m.After, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "After"); err != nil {
 				return err
 			}
-			m.After = int64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Through"); err != nil {
+			if m.Through, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Through"); err != nil {
 				return err
 			}
-			m.Through = int64(varint)
 		case 4:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Changes"); err != nil {
@@ -7214,18 +6864,13 @@ func (m *RowLabel) UnmarshalVT(dAtA []byte) (err error) {
 			m.Id = uint32(binary.LittleEndian.Uint32(dAtA[iNdEx:]))
 			iNdEx += 4
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Time"); err != nil {
+			if m.Time, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Time"); err != nil {
 				return err
 			}
-			m.Time = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -7262,11 +6907,9 @@ func (m *Mark) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Arrived"); err != nil {
+			if m.Arrived, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Arrived"); err != nil {
 				return err
 			}
-			m.Arrived = int64(varint)
 		case 3:
 			var v int
 			var varint uint64
@@ -7318,18 +6961,13 @@ func (m *Mark) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 8:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Seq"); err != nil {
+			if m.Seq, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Seq"); err != nil {
 				return err
 			}
-			m.Seq = uint64(varint)
 		case 9:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Case"); err != nil {
+			if m.Case, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Case"); err != nil {
 				return err
 			}
-			m.Case = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 10:
 			var v int
 			var varint uint64
@@ -7362,12 +7000,9 @@ func (m *Labelling) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Key"); err != nil {
+			if m.Key, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Key"); err != nil {
 				return err
 			}
-			m.Key = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Label"); err != nil {
@@ -7425,11 +7060,9 @@ func (m *Expected) UnmarshalVT(dAtA []byte) (err error) {
 			iNdEx += 4
 			m.Probability = float32(math.Float32frombits(v))
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Since"); err != nil {
+			if m.Since, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Since"); err != nil {
 				return err
 			}
-			m.Since = int64(varint)
 		case 4:
 			if wireType != 5 {
 				return decode.WrongType(wireType, "Weight")
@@ -7665,12 +7298,9 @@ func (m *Routing) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 9:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Id"); err != nil {
+			if m.Id, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Id"); err != nil {
 				return err
 			}
-			m.Id = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 10:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Expected"); err != nil {
@@ -7720,12 +7350,9 @@ func (m *Routing) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 15:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "PendingId"); err != nil {
+			if m.PendingId, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "PendingId"); err != nil {
 				return err
 			}
-			m.PendingId = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 16:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "PendingExpected"); err != nil {
@@ -7851,12 +7478,9 @@ func (m *Notice) UnmarshalVT(dAtA []byte) (err error) {
 			m.Actors = append(m.Actors, string(dAtA[iNdEx:postIndex]))
 			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Args"); err != nil {
+			if m.Args, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Args"); err != nil {
 				return err
 			}
-			m.Args = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
 			var v int
 			var varint uint64
@@ -7889,12 +7513,9 @@ func (m *Flag) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Review"); err != nil {
+			if m.Review, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Review"); err != nil {
 				return err
 			}
-			m.Review = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Entities"); err != nil {
@@ -7913,12 +7534,9 @@ func (m *Flag) UnmarshalVT(dAtA []byte) (err error) {
 			m.Label = uint32(binary.LittleEndian.Uint32(dAtA[iNdEx:]))
 			iNdEx += 4
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "LabelName"); err != nil {
+			if m.LabelName, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "LabelName"); err != nil {
 				return err
 			}
-			m.LabelName = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 5:
 			var v int
 			var varint uint64
@@ -7938,12 +7556,9 @@ func (m *Flag) UnmarshalVT(dAtA []byte) (err error) {
 			m.Unless = uint32(binary.LittleEndian.Uint32(dAtA[iNdEx:]))
 			iNdEx += 4
 		case 7:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "UnlessName"); err != nil {
+			if m.UnlessName, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "UnlessName"); err != nil {
 				return err
 			}
-			m.UnlessName = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 8:
 			var v int
 			var varint uint64
@@ -8039,12 +7654,9 @@ func (m *Stored) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Provisional = bool(v != 0)
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "UndecidedId"); err != nil {
+			if m.UndecidedId, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "UndecidedId"); err != nil {
 				return err
 			}
-			m.UndecidedId = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -8081,30 +7693,21 @@ func (m *Recheck) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Applied"); err != nil {
+			if m.Applied, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Applied"); err != nil {
 				return err
 			}
-			m.Applied = int64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Arrived"); err != nil {
+			if m.Arrived, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Arrived"); err != nil {
 				return err
 			}
-			m.Arrived = int64(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Attempts"); err != nil {
+			if m.Attempts, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Attempts"); err != nil {
 				return err
 			}
-			m.Attempts = uint32(varint)
 		case 5:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Id"); err != nil {
+			if m.Id, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Id"); err != nil {
 				return err
 			}
-			m.Id = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 6:
 			var v int
 			var varint uint64
@@ -8220,11 +7823,9 @@ func (m *Update) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Backfill = bool(v != 0)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Arrived"); err != nil {
+			if m.Arrived, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Arrived"); err != nil {
 				return err
 			}
-			m.Arrived = int64(varint)
 		case 4:
 			var v int
 			var varint uint64
@@ -8234,11 +7835,9 @@ func (m *Update) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.OnlyExisting = bool(v != 0)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "BornBefore"); err != nil {
+			if m.BornBefore, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "BornBefore"); err != nil {
 				return err
 			}
-			m.BornBefore = int64(varint)
 		case 6:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "Token")
@@ -8273,23 +7872,17 @@ func (m *Retract) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Born"); err != nil {
+			if m.Born, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Born"); err != nil {
 				return err
 			}
-			m.Born = int64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "From"); err != nil {
+			if m.From, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "From"); err != nil {
 				return err
 			}
-			m.From = uint64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Next"); err != nil {
+			if m.Next, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Next"); err != nil {
 				return err
 			}
-			m.Next = uint64(varint)
 		case 4:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Deliveries"); err != nil {
@@ -8518,11 +8111,9 @@ func (m *EvaluateResponse) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Seq"); err != nil {
+			if m.Seq, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Seq"); err != nil {
 				return err
 			}
-			m.Seq = uint64(varint)
 		case 7:
 			var v int
 			var varint uint64
@@ -8624,12 +8215,9 @@ func (m *Delivery) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Key"); err != nil {
+			if m.Key, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Key"); err != nil {
 				return err
 			}
-			m.Key = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Update"); err != nil {
@@ -8666,12 +8254,9 @@ func (m *Combined) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Key"); err != nil {
+			if m.Key, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Key"); err != nil {
 				return err
 			}
-			m.Key = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Series"); err != nil {
@@ -8683,11 +8268,9 @@ func (m *Combined) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Updates"); err != nil {
+			if m.Updates, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Updates"); err != nil {
 				return err
 			}
-			m.Updates = uint32(varint)
 		case 4:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Layout"); err != nil {
@@ -8734,11 +8317,9 @@ func (m *Combiner) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Bytes"); err != nil {
+			if m.Bytes, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Bytes"); err != nil {
 				return err
 			}
-			m.Bytes = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -8756,7 +8337,7 @@ func (m *Flush) UnmarshalVT(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "Flush")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "Flush")
 		if err != nil {
 			return err
 		}
@@ -8786,11 +8367,9 @@ func (m *Query) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Series"); err != nil {
+			if m.Series, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Series"); err != nil {
 				return err
 			}
-			m.Series = uint32(varint)
 		case 2:
 			var varint uint64
 			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Aggregate"); err != nil {
@@ -8798,11 +8377,9 @@ func (m *Query) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			m.Aggregate = v1.Aggregate(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Window"); err != nil {
+			if m.Window, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Window"); err != nil {
 				return err
 			}
-			m.Window = int64(varint)
 		case 4:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "Q")
@@ -8815,11 +8392,9 @@ func (m *Query) UnmarshalVT(dAtA []byte) (err error) {
 			iNdEx += 8
 			m.Q = float64(math.Float64frombits(v))
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "N"); err != nil {
+			if m.N, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "N"); err != nil {
 				return err
 			}
-			m.N = uint32(varint)
 		case 6:
 			var varint uint64
 			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Input"); err != nil {
@@ -8827,11 +8402,9 @@ func (m *Query) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			m.Input = v1.Type(varint)
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "IncompleteBefore"); err != nil {
+			if m.IncompleteBefore, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "IncompleteBefore"); err != nil {
 				return err
 			}
-			m.IncompleteBefore = int64(varint)
 		case 8:
 			var v int
 			var varint uint64
@@ -8849,11 +8422,9 @@ func (m *Query) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.ZeroIfEmpty = bool(v != 0)
 		case 10:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Ahead"); err != nil {
+			if m.Ahead, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Ahead"); err != nil {
 				return err
 			}
-			m.Ahead = int64(varint)
 		case 11:
 			var v int
 			var varint uint64
@@ -8863,11 +8434,9 @@ func (m *Query) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Scores = bool(v != 0)
 		case 12:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "SkippedBefore"); err != nil {
+			if m.SkippedBefore, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "SkippedBefore"); err != nil {
 				return err
 			}
-			m.SkippedBefore = int64(varint)
 		case 13:
 			var v int
 			var varint uint64
@@ -8891,17 +8460,13 @@ func (m *Query) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			m.Amount = v1.Type(varint)
 		case 16:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Session"); err != nil {
+			if m.Session, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Session"); err != nil {
 				return err
 			}
-			m.Session = int64(varint)
 		case 17:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "SinceSeries"); err != nil {
+			if m.SinceSeries, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "SinceSeries"); err != nil {
 				return err
 			}
-			m.SinceSeries = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -8943,11 +8508,9 @@ func (m *ReadRequest) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "At"); err != nil {
+			if m.At, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "At"); err != nil {
 				return err
 			}
-			m.At = int64(varint)
 		case 4:
 			var v int
 			var varint uint64
@@ -8957,11 +8520,9 @@ func (m *ReadRequest) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Now = bool(v != 0)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Arrived"); err != nil {
+			if m.Arrived, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Arrived"); err != nil {
 				return err
 			}
-			m.Arrived = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -8996,11 +8557,9 @@ func (m *ReadResponse) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Revision"); err != nil {
+			if m.Revision, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Revision"); err != nil {
 				return err
 			}
-			m.Revision = uint64(varint)
 		case 3:
 			if wireType == 0 {
 				var v uint64
@@ -9304,17 +8863,13 @@ func (m *SentResponse) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Applied"); err != nil {
+			if m.Applied, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Applied"); err != nil {
 				return err
 			}
-			m.Applied = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Delivered"); err != nil {
+			if m.Delivered, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Delivered"); err != nil {
 				return err
 			}
-			m.Delivered = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -9424,24 +8979,17 @@ func (m *Assignment) UnmarshalVT(dAtA []byte) (err error) {
 			m.Experiment = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
 			iNdEx += 8
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Variant"); err != nil {
+			if m.Variant, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Variant"); err != nil {
 				return err
 			}
-			m.Variant = uint32(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Group"); err != nil {
+			if m.Group, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Group"); err != nil {
 				return err
 			}
-			m.Group = uint32(varint)
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Split"); err != nil {
+			if m.Split, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Split"); err != nil {
 				return err
 			}
-			m.Split = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 5:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "Share")
@@ -9494,11 +9042,9 @@ func (m *CopyRequest) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "At"); err != nil {
+			if m.At, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "At"); err != nil {
 				return err
 			}
-			m.At = int64(varint)
 		case 4:
 			var v int
 			var varint uint64
@@ -9623,35 +9169,25 @@ func (m *Entity) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Born"); err != nil {
+			if m.Born, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Born"); err != nil {
 				return err
 			}
-			m.Born = int64(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Rechecks"); err != nil {
+			if m.Rechecks, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Rechecks"); err != nil {
 				return err
 			}
-			m.Rechecks = uint32(varint)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "RateStart"); err != nil {
+			if m.RateStart, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "RateStart"); err != nil {
 				return err
 			}
-			m.RateStart = int64(varint)
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "RateCount"); err != nil {
+			if m.RateCount, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "RateCount"); err != nil {
 				return err
 			}
-			m.RateCount = uint32(varint)
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "HotSince"); err != nil {
+			if m.HotSince, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "HotSince"); err != nil {
 				return err
 			}
-			m.HotSince = int64(varint)
 		case 8:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Packed"); err != nil {
@@ -9667,17 +9203,13 @@ func (m *Entity) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			m.Arrivals = dAtA[iNdEx:postIndex]
 			iNdEx = postIndex
 		case 10:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Forgotten"); err != nil {
+			if m.Forgotten, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Forgotten"); err != nil {
 				return err
 			}
-			m.Forgotten = int64(varint)
 		case 11:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Retracted"); err != nil {
+			if m.Retracted, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Retracted"); err != nil {
 				return err
 			}
-			m.Retracted = uint64(varint)
 		case 12:
 			if wireType == 0 {
 				var v uint64
@@ -9716,11 +9248,9 @@ func (m *Entity) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 				return decode.WrongType(wireType, "RetractedSeqs")
 			}
 		case 13:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "LastRemoval"); err != nil {
+			if m.LastRemoval, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "LastRemoval"); err != nil {
 				return err
 			}
-			m.LastRemoval = uint64(varint)
 		case 14:
 			if wireType == 0 {
 				var v uint64
@@ -9782,17 +9312,13 @@ func (m *Layout) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Revision"); err != nil {
+			if m.Revision, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Revision"); err != nil {
 				return err
 			}
-			m.Revision = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "LastSeries"); err != nil {
+			if m.LastSeries, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "LastSeries"); err != nil {
 				return err
 			}
-			m.LastSeries = uint32(varint)
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Shapes"); err != nil {
@@ -9827,11 +9353,9 @@ func (m *Shape) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Id"); err != nil {
+			if m.Id, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Id"); err != nil {
 				return err
 			}
-			m.Id = uint32(varint)
 		case 2:
 			if wireType == 0 {
 				var v int64
@@ -9918,11 +9442,9 @@ func (m *Shape) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Top = bool(v != 0)
 		case 9:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "KeepLast"); err != nil {
+			if m.KeepLast, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "KeepLast"); err != nil {
 				return err
 			}
-			m.KeepLast = uint32(varint)
 		case 10:
 			var v int
 			var varint uint64
@@ -9979,11 +9501,9 @@ func (m *Series) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Id"); err != nil {
+			if m.Id, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Id"); err != nil {
 				return err
 			}
-			m.Id = uint32(varint)
 		case 2:
 			if wireType == 1 {
 				var v int64
@@ -10088,23 +9608,17 @@ func (m *Series) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Newest"); err != nil {
+			if m.Newest, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Newest"); err != nil {
 				return err
 			}
-			m.Newest = int64(varint)
 		case 8:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "FirstGap"); err != nil {
+			if m.FirstGap, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "FirstGap"); err != nil {
 				return err
 			}
-			m.FirstGap = int64(varint)
 		case 9:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "LastGap"); err != nil {
+			if m.LastGap, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "LastGap"); err != nil {
 				return err
 			}
-			m.LastGap = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -10129,23 +9643,17 @@ func (m *Tile) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "First"); err != nil {
+			if m.First, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "First"); err != nil {
 				return err
 			}
-			m.First = int64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Last"); err != nil {
+			if m.Last, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Last"); err != nil {
 				return err
 			}
-			m.Last = int64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Count"); err != nil {
+			if m.Count, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Count"); err != nil {
 				return err
 			}
-			m.Count = uint64(varint)
 		case 4:
 			var v uint64
 			var varint uint64
@@ -10303,11 +9811,9 @@ func (m *Tile) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 				return decode.WrongType(wireType, "BucketCounts")
 			}
 		case 12:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Coarseness"); err != nil {
+			if m.Coarseness, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Coarseness"); err != nil {
 				return err
 			}
-			m.Coarseness = uint32(varint)
 		case 13:
 			if wireType == 0 {
 				var v uint64
@@ -10417,22 +9923,13 @@ func (m *Tile) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			v = (v >> 1) ^ uint64((int64(v&1)<<63)>>63)
 			m.FirstValue = int64(v)
 		case 18:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "FirstText"); err != nil {
+			if m.FirstText, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "FirstText"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.FirstText = stringValue
-			iNdEx = postIndex
 		case 19:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Stale"); err != nil {
+			if m.Stale, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Stale"); err != nil {
 				return err
 			}
-			m.Stale = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -10457,53 +9954,37 @@ func (m *Marks) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Set"); err != nil {
+			if m.Set, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Set"); err != nil {
 				return err
 			}
-			m.Set = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Withdrawn"); err != nil {
+			if m.Withdrawn, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Withdrawn"); err != nil {
 				return err
 			}
-			m.Withdrawn = uint64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "First"); err != nil {
+			if m.First, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "First"); err != nil {
 				return err
 			}
-			m.First = int64(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Last"); err != nil {
+			if m.Last, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Last"); err != nil {
 				return err
 			}
-			m.Last = int64(varint)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Timed"); err != nil {
+			if m.Timed, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Timed"); err != nil {
 				return err
 			}
-			m.Timed = int64(varint)
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Untimed"); err != nil {
+			if m.Untimed, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Untimed"); err != nil {
 				return err
 			}
-			m.Untimed = int64(varint)
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Joined"); err != nil {
+			if m.Joined, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Joined"); err != nil {
 				return err
 			}
-			m.Joined = uint64(varint)
 		case 8:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Left"); err != nil {
+			if m.Left, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Left"); err != nil {
 				return err
 			}
-			m.Left = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -10528,27 +10009,13 @@ func (m *Event) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Type"); err != nil {
+			if m.Type, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Type"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Type = stringValue
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Json"); err != nil {
+			if m.Json, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Json"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Json = stringValue
-			iNdEx = postIndex
 		case 3:
 			var v int
 			var varint uint64
@@ -10608,16 +10075,9 @@ func (m *Event) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 9:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "ImportId"); err != nil {
+			if m.ImportId, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "ImportId"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.ImportId = stringValue
-			iNdEx = postIndex
 		case 10:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "RowLabels"); err != nil {
@@ -10629,11 +10089,9 @@ func (m *Event) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 11:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Time"); err != nil {
+			if m.Time, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Time"); err != nil {
 				return err
 			}
-			m.Time = int64(varint)
 		case 12:
 			var v int
 			var varint uint64
@@ -10753,28 +10211,17 @@ func (m *Sender) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Actor"); err != nil {
+			if m.Actor, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Actor"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Actor = stringValue
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Shard"); err != nil {
+			if m.Shard, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Shard"); err != nil {
 				return err
 			}
-			m.Shard = uint64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Index"); err != nil {
+			if m.Index, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Index"); err != nil {
 				return err
 			}
-			m.Index = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -10848,23 +10295,17 @@ func (m *Line) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Seq"); err != nil {
+			if m.Seq, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Seq"); err != nil {
 				return err
 			}
-			m.Seq = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Arrived"); err != nil {
+			if m.Arrived, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Arrived"); err != nil {
 				return err
 			}
-			m.Arrived = int64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Position"); err != nil {
+			if m.Position, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Position"); err != nil {
 				return err
 			}
-			m.Position = uint32(varint)
 		case 4:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "MessageId")
@@ -10922,16 +10363,9 @@ func (m *Lines) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			m.Elements = append(m.Elements, stringValue)
 			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Id"); err != nil {
+			if m.Id, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Id"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Id = stringValue
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -10973,11 +10407,9 @@ func (m *Prefetched) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			m.Values = dAtA[iNdEx:postIndex]
 			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Seq"); err != nil {
+			if m.Seq, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Seq"); err != nil {
 				return err
 			}
-			m.Seq = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -11012,16 +10444,9 @@ func (m *Label) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			m.Id = uint32(binary.LittleEndian.Uint32(dAtA[iNdEx:]))
 			iNdEx += 4
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Name = stringValue
-			iNdEx = postIndex
 		case 3:
 			var v int
 			var varint uint64
@@ -11031,11 +10456,9 @@ func (m *Label) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Value = bool(v != 0)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Time"); err != nil {
+			if m.Time, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Time"); err != nil {
 				return err
 			}
-			m.Time = int64(varint)
 		case 5:
 			var v int
 			var varint uint64
@@ -11045,17 +10468,13 @@ func (m *Label) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Untimed = bool(v != 0)
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Arrived"); err != nil {
+			if m.Arrived, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Arrived"); err != nil {
 				return err
 			}
-			m.Arrived = int64(varint)
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Since"); err != nil {
+			if m.Since, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Since"); err != nil {
 				return err
 			}
-			m.Since = int64(varint)
 		case 8:
 			var v int
 			var varint uint64
@@ -11110,11 +10529,9 @@ func (m *Label) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Refill = bool(v != 0)
 		case 14:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Amounts"); err != nil {
+			if m.Amounts, iNdEx, err = decode.Int[Amounts](dAtA, iNdEx, wireType, "Amounts"); err != nil {
 				return err
 			}
-			m.Amounts = Amounts(varint)
 		case 15:
 			var v int
 			var varint uint64
@@ -11124,22 +10541,13 @@ func (m *Label) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Fact = bool(v != 0)
 		case 16:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "OldestSeries"); err != nil {
+			if m.OldestSeries, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "OldestSeries"); err != nil {
 				return err
 			}
-			m.OldestSeries = int64(varint)
 		case 17:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "AliasOf"); err != nil {
+			if m.AliasOf, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "AliasOf"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.AliasOf = stringValue
-			iNdEx = postIndex
 		case 18:
 			if wireType != 5 {
 				return decode.WrongType(wireType, "AliasScheme")
@@ -11161,11 +10569,9 @@ func (m *Label) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			m.Via = uint32(binary.LittleEndian.Uint32(dAtA[iNdEx:]))
 			iNdEx += 4
 		case 20:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Claimed"); err != nil {
+			if m.Claimed, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Claimed"); err != nil {
 				return err
 			}
-			m.Claimed = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -11190,11 +10596,9 @@ func (m *Adjustment) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Time"); err != nil {
+			if m.Time, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Time"); err != nil {
 				return err
 			}
-			m.Time = int64(varint)
 		case 2:
 			var v int
 			var varint uint64
@@ -11255,17 +10659,13 @@ func (m *Adjustments) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			m.Label = uint32(binary.LittleEndian.Uint32(dAtA[iNdEx:]))
 			iNdEx += 4
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "After"); err != nil {
+			if m.After, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "After"); err != nil {
 				return err
 			}
-			m.After = int64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Through"); err != nil {
+			if m.Through, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Through"); err != nil {
 				return err
 			}
-			m.Through = int64(varint)
 		case 4:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Changes"); err != nil {
@@ -11336,22 +10736,13 @@ func (m *RowLabel) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			m.Id = uint32(binary.LittleEndian.Uint32(dAtA[iNdEx:]))
 			iNdEx += 4
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Name = stringValue
-			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Time"); err != nil {
+			if m.Time, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Time"); err != nil {
 				return err
 			}
-			m.Time = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -11388,11 +10779,9 @@ func (m *Mark) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Arrived"); err != nil {
+			if m.Arrived, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Arrived"); err != nil {
 				return err
 			}
-			m.Arrived = int64(varint)
 		case 3:
 			var v int
 			var varint uint64
@@ -11441,22 +10830,13 @@ func (m *Mark) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			m.Supplied = dAtA[iNdEx:postIndex]
 			iNdEx = postIndex
 		case 8:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Seq"); err != nil {
+			if m.Seq, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Seq"); err != nil {
 				return err
 			}
-			m.Seq = uint64(varint)
 		case 9:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Case"); err != nil {
+			if m.Case, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Case"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Case = stringValue
-			iNdEx = postIndex
 		case 10:
 			var v int
 			var varint uint64
@@ -11489,16 +10869,9 @@ func (m *Labelling) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Key"); err != nil {
+			if m.Key, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Key"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Key = stringValue
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Label"); err != nil {
@@ -11556,11 +10929,9 @@ func (m *Expected) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			iNdEx += 4
 			m.Probability = float32(math.Float32frombits(v))
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Since"); err != nil {
+			if m.Since, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Since"); err != nil {
 				return err
 			}
-			m.Since = int64(varint)
 		case 4:
 			if wireType != 5 {
 				return decode.WrongType(wireType, "Weight")
@@ -11784,16 +11155,9 @@ func (m *Routing) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 9:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Id"); err != nil {
+			if m.Id, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Id"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Id = stringValue
-			iNdEx = postIndex
 		case 10:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Expected"); err != nil {
@@ -11843,16 +11207,9 @@ func (m *Routing) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 15:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "PendingId"); err != nil {
+			if m.PendingId, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "PendingId"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.PendingId = stringValue
-			iNdEx = postIndex
 		case 16:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "PendingExpected"); err != nil {
@@ -11982,16 +11339,9 @@ func (m *Notice) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			m.Actors = append(m.Actors, stringValue)
 			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Args"); err != nil {
+			if m.Args, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Args"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Args = stringValue
-			iNdEx = postIndex
 		case 3:
 			var v int
 			var varint uint64
@@ -12024,16 +11374,9 @@ func (m *Flag) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Review"); err != nil {
+			if m.Review, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Review"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Review = stringValue
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Entities"); err != nil {
@@ -12056,16 +11399,9 @@ func (m *Flag) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			m.Label = uint32(binary.LittleEndian.Uint32(dAtA[iNdEx:]))
 			iNdEx += 4
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "LabelName"); err != nil {
+			if m.LabelName, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "LabelName"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.LabelName = stringValue
-			iNdEx = postIndex
 		case 5:
 			var v int
 			var varint uint64
@@ -12085,16 +11421,9 @@ func (m *Flag) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			m.Unless = uint32(binary.LittleEndian.Uint32(dAtA[iNdEx:]))
 			iNdEx += 4
 		case 7:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "UnlessName"); err != nil {
+			if m.UnlessName, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "UnlessName"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.UnlessName = stringValue
-			iNdEx = postIndex
 		case 8:
 			var v int
 			var varint uint64
@@ -12187,16 +11516,9 @@ func (m *Stored) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Provisional = bool(v != 0)
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "UndecidedId"); err != nil {
+			if m.UndecidedId, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "UndecidedId"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.UndecidedId = stringValue
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -12233,34 +11555,21 @@ func (m *Recheck) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Applied"); err != nil {
+			if m.Applied, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Applied"); err != nil {
 				return err
 			}
-			m.Applied = int64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Arrived"); err != nil {
+			if m.Arrived, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Arrived"); err != nil {
 				return err
 			}
-			m.Arrived = int64(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Attempts"); err != nil {
+			if m.Attempts, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Attempts"); err != nil {
 				return err
 			}
-			m.Attempts = uint32(varint)
 		case 5:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Id"); err != nil {
+			if m.Id, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Id"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Id = stringValue
-			iNdEx = postIndex
 		case 6:
 			var v int
 			var varint uint64
@@ -12370,11 +11679,9 @@ func (m *Update) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Backfill = bool(v != 0)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Arrived"); err != nil {
+			if m.Arrived, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Arrived"); err != nil {
 				return err
 			}
-			m.Arrived = int64(varint)
 		case 4:
 			var v int
 			var varint uint64
@@ -12384,11 +11691,9 @@ func (m *Update) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			v = int(varint)
 			m.OnlyExisting = bool(v != 0)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "BornBefore"); err != nil {
+			if m.BornBefore, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "BornBefore"); err != nil {
 				return err
 			}
-			m.BornBefore = int64(varint)
 		case 6:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "Token")
@@ -12423,23 +11728,17 @@ func (m *Retract) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Born"); err != nil {
+			if m.Born, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Born"); err != nil {
 				return err
 			}
-			m.Born = int64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "From"); err != nil {
+			if m.From, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "From"); err != nil {
 				return err
 			}
-			m.From = uint64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Next"); err != nil {
+			if m.Next, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Next"); err != nil {
 				return err
 			}
-			m.Next = uint64(varint)
 		case 4:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Deliveries"); err != nil {
@@ -12647,11 +11946,9 @@ func (m *EvaluateResponse) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			m.Possible = dAtA[iNdEx:postIndex]
 			iNdEx = postIndex
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Seq"); err != nil {
+			if m.Seq, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Seq"); err != nil {
 				return err
 			}
-			m.Seq = uint64(varint)
 		case 7:
 			var v int
 			var varint uint64
@@ -12757,16 +12054,9 @@ func (m *Delivery) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Key"); err != nil {
+			if m.Key, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Key"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Key = stringValue
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Update"); err != nil {
@@ -12803,16 +12093,9 @@ func (m *Combined) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Key"); err != nil {
+			if m.Key, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Key"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Key = stringValue
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Series"); err != nil {
@@ -12824,11 +12107,9 @@ func (m *Combined) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Updates"); err != nil {
+			if m.Updates, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Updates"); err != nil {
 				return err
 			}
-			m.Updates = uint32(varint)
 		case 4:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Layout"); err != nil {
@@ -12875,11 +12156,9 @@ func (m *Combiner) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Bytes"); err != nil {
+			if m.Bytes, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Bytes"); err != nil {
 				return err
 			}
-			m.Bytes = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -12897,7 +12176,7 @@ func (m *Flush) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "Flush")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "Flush")
 		if err != nil {
 			return err
 		}
@@ -12927,11 +12206,9 @@ func (m *Query) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Series"); err != nil {
+			if m.Series, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Series"); err != nil {
 				return err
 			}
-			m.Series = uint32(varint)
 		case 2:
 			var varint uint64
 			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Aggregate"); err != nil {
@@ -12939,11 +12216,9 @@ func (m *Query) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			m.Aggregate = v1.Aggregate(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Window"); err != nil {
+			if m.Window, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Window"); err != nil {
 				return err
 			}
-			m.Window = int64(varint)
 		case 4:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "Q")
@@ -12956,11 +12231,9 @@ func (m *Query) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			iNdEx += 8
 			m.Q = float64(math.Float64frombits(v))
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "N"); err != nil {
+			if m.N, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "N"); err != nil {
 				return err
 			}
-			m.N = uint32(varint)
 		case 6:
 			var varint uint64
 			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Input"); err != nil {
@@ -12968,11 +12241,9 @@ func (m *Query) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			m.Input = v1.Type(varint)
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "IncompleteBefore"); err != nil {
+			if m.IncompleteBefore, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "IncompleteBefore"); err != nil {
 				return err
 			}
-			m.IncompleteBefore = int64(varint)
 		case 8:
 			var v int
 			var varint uint64
@@ -12990,11 +12261,9 @@ func (m *Query) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			v = int(varint)
 			m.ZeroIfEmpty = bool(v != 0)
 		case 10:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Ahead"); err != nil {
+			if m.Ahead, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Ahead"); err != nil {
 				return err
 			}
-			m.Ahead = int64(varint)
 		case 11:
 			var v int
 			var varint uint64
@@ -13004,11 +12273,9 @@ func (m *Query) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Scores = bool(v != 0)
 		case 12:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "SkippedBefore"); err != nil {
+			if m.SkippedBefore, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "SkippedBefore"); err != nil {
 				return err
 			}
-			m.SkippedBefore = int64(varint)
 		case 13:
 			var v int
 			var varint uint64
@@ -13032,17 +12299,13 @@ func (m *Query) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			m.Amount = v1.Type(varint)
 		case 16:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Session"); err != nil {
+			if m.Session, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Session"); err != nil {
 				return err
 			}
-			m.Session = int64(varint)
 		case 17:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "SinceSeries"); err != nil {
+			if m.SinceSeries, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "SinceSeries"); err != nil {
 				return err
 			}
-			m.SinceSeries = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -13088,11 +12351,9 @@ func (m *ReadRequest) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "At"); err != nil {
+			if m.At, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "At"); err != nil {
 				return err
 			}
-			m.At = int64(varint)
 		case 4:
 			var v int
 			var varint uint64
@@ -13102,11 +12363,9 @@ func (m *ReadRequest) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Now = bool(v != 0)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Arrived"); err != nil {
+			if m.Arrived, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Arrived"); err != nil {
 				return err
 			}
-			m.Arrived = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -13141,11 +12400,9 @@ func (m *ReadResponse) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Revision"); err != nil {
+			if m.Revision, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Revision"); err != nil {
 				return err
 			}
-			m.Revision = uint64(varint)
 		case 3:
 			if wireType == 0 {
 				var v uint64
@@ -13453,17 +12710,13 @@ func (m *SentResponse) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Applied"); err != nil {
+			if m.Applied, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Applied"); err != nil {
 				return err
 			}
-			m.Applied = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Delivered"); err != nil {
+			if m.Delivered, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Delivered"); err != nil {
 				return err
 			}
-			m.Delivered = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -13569,28 +12822,17 @@ func (m *Assignment) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			m.Experiment = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
 			iNdEx += 8
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Variant"); err != nil {
+			if m.Variant, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Variant"); err != nil {
 				return err
 			}
-			m.Variant = uint32(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Group"); err != nil {
+			if m.Group, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Group"); err != nil {
 				return err
 			}
-			m.Group = uint32(varint)
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Split"); err != nil {
+			if m.Split, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Split"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Split = stringValue
-			iNdEx = postIndex
 		case 5:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "Share")
@@ -13647,11 +12889,9 @@ func (m *CopyRequest) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "At"); err != nil {
+			if m.At, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "At"); err != nil {
 				return err
 			}
-			m.At = int64(varint)
 		case 4:
 			var v int
 			var varint uint64

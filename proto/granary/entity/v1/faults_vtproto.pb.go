@@ -502,12 +502,9 @@ func (m *EventFaults) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Event"); err != nil {
+			if m.Event, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Event"); err != nil {
 				return err
 			}
-			m.Event = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Series"); err != nil {
@@ -548,12 +545,9 @@ func (m *FaultSeries) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			m.Fault = v1.Fault(varint)
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Recent"); err != nil {
@@ -577,23 +571,17 @@ func (m *FaultSeries) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "UsualSince"); err != nil {
+			if m.UsualSince, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "UsualSince"); err != nil {
 				return err
 			}
-			m.UsualSince = int64(varint)
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "RaisedSince"); err != nil {
+			if m.RaisedSince, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "RaisedSince"); err != nil {
 				return err
 			}
-			m.RaisedSince = int64(varint)
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Updated"); err != nil {
+			if m.Updated, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Updated"); err != nil {
 				return err
 			}
-			m.Updated = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -618,23 +606,17 @@ func (m *FaultSlot) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Time"); err != nil {
+			if m.Time, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Time"); err != nil {
 				return err
 			}
-			m.Time = int64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Total"); err != nil {
+			if m.Total, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Total"); err != nil {
 				return err
 			}
-			m.Total = int64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Count"); err != nil {
+			if m.Count, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Count"); err != nil {
 				return err
 			}
-			m.Count = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -659,12 +641,9 @@ func (m *FaultReport) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Event"); err != nil {
+			if m.Event, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Event"); err != nil {
 				return err
 			}
-			m.Event = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Counts"); err != nil {
@@ -705,24 +684,17 @@ func (m *FaultCount) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			m.Fault = v1.Fault(varint)
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Total"); err != nil {
+			if m.Total, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Total"); err != nil {
 				return err
 			}
-			m.Total = int64(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Count"); err != nil {
+			if m.Count, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Count"); err != nil {
 				return err
 			}
-			m.Count = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err

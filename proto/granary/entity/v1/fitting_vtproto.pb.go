@@ -59,11 +59,7 @@ func (m *Fitting) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Again {
 		i--
-		if m.Again {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x30
 	}
@@ -141,11 +137,7 @@ func (m *FittingColumn) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Drifts {
 		i--
-		if m.Drifts {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x20
 	}
@@ -398,11 +390,7 @@ func (m *Rollout) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Unfounded {
 		i--
-		if m.Unfounded {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x40
 	}
@@ -413,21 +401,13 @@ func (m *Rollout) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Paused {
 		i--
-		if m.Paused {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x30
 	}
 	if m.Importing {
 		i--
-		if m.Importing {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x28
 	}
@@ -636,11 +616,7 @@ func (m *Assessment) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Abandoned {
 		i--
-		if m.Abandoned {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x28
 	}
@@ -658,11 +634,7 @@ func (m *Assessment) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Postponed {
 		i--
-		if m.Postponed {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x18
 	}
@@ -720,11 +692,7 @@ func (m *Withdraw) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.LabelOnly {
 		i--
-		if m.LabelOnly {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x10
 	}
@@ -1069,11 +1037,9 @@ func (m *Fitting) UnmarshalVT(dAtA []byte) (err error) {
 				return decode.WrongType(wireType, "Weights")
 			}
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Positives"); err != nil {
+			if m.Positives, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Positives"); err != nil {
 				return err
 			}
-			m.Positives = uint32(varint)
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Columns"); err != nil {
@@ -1085,11 +1051,9 @@ func (m *Fitting) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Binned"); err != nil {
+			if m.Binned, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Binned"); err != nil {
 				return err
 			}
-			m.Binned = uint32(varint)
 		case 5:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Models"); err != nil {
@@ -1272,12 +1236,9 @@ func (m *FittingModel) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			if wireType == 5 {
 				var v uint32
@@ -1375,7 +1336,7 @@ func (m *FitDue) UnmarshalVT(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "FitDue")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "FitDue")
 		if err != nil {
 			return err
 		}
@@ -1398,7 +1359,7 @@ func (m *Fit) UnmarshalVT(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "Fit")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "Fit")
 		if err != nil {
 			return err
 		}
@@ -1503,11 +1464,9 @@ func (m *Rollout) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "LabelTime"); err != nil {
+			if m.LabelTime, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "LabelTime"); err != nil {
 				return err
 			}
-			m.LabelTime = int64(varint)
 		case 5:
 			var v int
 			var varint uint64
@@ -1525,11 +1484,9 @@ func (m *Rollout) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Paused = bool(v != 0)
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Withdrawn"); err != nil {
+			if m.Withdrawn, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Withdrawn"); err != nil {
 				return err
 			}
-			m.Withdrawn = uint32(varint)
 		case 8:
 			var v int
 			var varint uint64
@@ -1572,18 +1529,13 @@ func (m *KeptModel) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Training"); err != nil {
+			if m.Training, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Training"); err != nil {
 				return err
 			}
-			m.Training = uint32(varint)
 		case 3:
 			if wireType == 5 {
 				var v uint32
@@ -1651,18 +1603,13 @@ func (m *Assess) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Model"); err != nil {
+			if m.Model, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Model"); err != nil {
 				return err
 			}
-			m.Model = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Training"); err != nil {
+			if m.Training, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Training"); err != nil {
 				return err
 			}
-			m.Training = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1680,7 +1627,7 @@ func (m *AssessDue) UnmarshalVT(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "AssessDue")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "AssessDue")
 		if err != nil {
 			return err
 		}

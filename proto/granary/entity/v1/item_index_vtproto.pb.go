@@ -90,11 +90,7 @@ func (m *ItemIndex) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Ascending {
 		i--
-		if m.Ascending {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x20
 	}
@@ -175,11 +171,7 @@ func (m *ItemVariable) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.List {
 		i--
-		if m.List {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x18
 	}
@@ -230,11 +222,7 @@ func (m *ItemsRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Sample {
 		i--
-		if m.Sample {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x30
 	}
@@ -305,31 +293,19 @@ func (m *ItemsResponse) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Unreadable {
 		i--
-		if m.Unreadable {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x28
 	}
 	if m.Behind {
 		i--
-		if m.Behind {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x20
 	}
 	if m.More {
 		i--
-		if m.More {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x18
 	}
@@ -504,12 +480,9 @@ func (m *ItemIndex) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Prefix"); err != nil {
+			if m.Prefix, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Prefix"); err != nil {
 				return err
 			}
-			m.Prefix = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			if wireType == 0 {
 				var v uint32
@@ -632,12 +605,9 @@ func (m *ItemVariable) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			var varint uint64
 			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Type"); err != nil {
@@ -688,12 +658,9 @@ func (m *ItemsRequest) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Definition"); err != nil {
@@ -705,24 +672,17 @@ func (m *ItemsRequest) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "At"); err != nil {
+			if m.At, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "At"); err != nil {
 				return err
 			}
-			m.At = int64(varint)
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Category"); err != nil {
+			if m.Category, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Category"); err != nil {
 				return err
 			}
-			m.Category = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Limit"); err != nil {
+			if m.Limit, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Limit"); err != nil {
 				return err
 			}
-			m.Limit = uint32(varint)
 		case 6:
 			var v int
 			var varint uint64
@@ -732,11 +692,9 @@ func (m *ItemsRequest) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Sample = bool(v != 0)
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Seed"); err != nil {
+			if m.Seed, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Seed"); err != nil {
 				return err
 			}
-			m.Seed = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -858,16 +816,9 @@ func (m *ItemIndex) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Prefix"); err != nil {
+			if m.Prefix, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Prefix"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Prefix = stringValue
-			iNdEx = postIndex
 		case 2:
 			if wireType == 0 {
 				var v uint32
@@ -994,16 +945,9 @@ func (m *ItemVariable) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Name = stringValue
-			iNdEx = postIndex
 		case 2:
 			var varint uint64
 			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Type"); err != nil {
@@ -1054,16 +998,9 @@ func (m *ItemsRequest) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Name = stringValue
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Definition"); err != nil {
@@ -1072,28 +1009,17 @@ func (m *ItemsRequest) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			m.Definition = dAtA[iNdEx:postIndex]
 			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "At"); err != nil {
+			if m.At, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "At"); err != nil {
 				return err
 			}
-			m.At = int64(varint)
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Category"); err != nil {
+			if m.Category, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Category"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Category = stringValue
-			iNdEx = postIndex
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Limit"); err != nil {
+			if m.Limit, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Limit"); err != nil {
 				return err
 			}
-			m.Limit = uint32(varint)
 		case 6:
 			var v int
 			var varint uint64
@@ -1103,11 +1029,9 @@ func (m *ItemsRequest) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Sample = bool(v != 0)
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Seed"); err != nil {
+			if m.Seed, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Seed"); err != nil {
 				return err
 			}
-			m.Seed = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err

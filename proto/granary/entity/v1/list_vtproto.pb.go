@@ -383,11 +383,7 @@ func (m *ListWritten) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Conflict {
 		i--
-		if m.Conflict {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x8
 	}
@@ -724,11 +720,9 @@ func (m *NamedList) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Generation"); err != nil {
+			if m.Generation, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Generation"); err != nil {
 				return err
 			}
-			m.Generation = uint64(varint)
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Parts"); err != nil {
@@ -737,17 +731,13 @@ func (m *NamedList) UnmarshalVT(dAtA []byte) (err error) {
 			m.Parts = append(m.Parts, string(dAtA[iNdEx:postIndex]))
 			iNdEx = postIndex
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Bytes"); err != nil {
+			if m.Bytes, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Bytes"); err != nil {
 				return err
 			}
-			m.Bytes = uint64(varint)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Rows"); err != nil {
+			if m.Rows, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Rows"); err != nil {
 				return err
 			}
-			m.Rows = uint32(varint)
 		case 6:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Edits"); err != nil {
@@ -789,26 +779,17 @@ func (m *ListEdit) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Key"); err != nil {
+			if m.Key, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Key"); err != nil {
 				return err
 			}
-			m.Key = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Values"); err != nil {
+			if m.Values, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Values"); err != nil {
 				return err
 			}
-			m.Values = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Stored"); err != nil {
+			if m.Stored, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Stored"); err != nil {
 				return err
 			}
-			m.Stored = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -833,12 +814,9 @@ func (m *ListPart) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Text"); err != nil {
+			if m.Text, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Text"); err != nil {
 				return err
 			}
-			m.Text = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			if wireType == 5 {
 				var v uint32
@@ -955,11 +933,9 @@ func (m *EditList) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Generation"); err != nil {
+			if m.Generation, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Generation"); err != nil {
 				return err
 			}
-			m.Generation = uint64(varint)
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Edits"); err != nil {
@@ -1016,11 +992,9 @@ func (m *InstallList) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Started"); err != nil {
+			if m.Started, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Started"); err != nil {
 				return err
 			}
-			m.Started = int64(varint)
 		case 4:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Pages"); err != nil {
@@ -1060,17 +1034,13 @@ func (m *ListWritten) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Conflict = bool(v != 0)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Changed"); err != nil {
+			if m.Changed, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Changed"); err != nil {
 				return err
 			}
-			m.Changed = uint32(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Rows"); err != nil {
+			if m.Rows, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Rows"); err != nil {
 				return err
 			}
-			m.Rows = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1148,7 +1118,7 @@ func (m *DropListPart) UnmarshalVT(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "DropListPart")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "DropListPart")
 		if err != nil {
 			return err
 		}
@@ -1190,11 +1160,9 @@ func (m *NamedList) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Generation"); err != nil {
+			if m.Generation, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Generation"); err != nil {
 				return err
 			}
-			m.Generation = uint64(varint)
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Parts"); err != nil {
@@ -1207,17 +1175,13 @@ func (m *NamedList) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			m.Parts = append(m.Parts, stringValue)
 			iNdEx = postIndex
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Bytes"); err != nil {
+			if m.Bytes, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Bytes"); err != nil {
 				return err
 			}
-			m.Bytes = uint64(varint)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Rows"); err != nil {
+			if m.Rows, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Rows"); err != nil {
 				return err
 			}
-			m.Rows = uint32(varint)
 		case 6:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Edits"); err != nil {
@@ -1263,38 +1227,17 @@ func (m *ListEdit) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Key"); err != nil {
+			if m.Key, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Key"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Key = stringValue
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Values"); err != nil {
+			if m.Values, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Values"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Values = stringValue
-			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Stored"); err != nil {
+			if m.Stored, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Stored"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Stored = stringValue
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1319,16 +1262,9 @@ func (m *ListPart) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Text"); err != nil {
+			if m.Text, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Text"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Text = stringValue
-			iNdEx = postIndex
 		case 2:
 			if wireType == 5 {
 				var v uint32
@@ -1445,11 +1381,9 @@ func (m *EditList) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Generation"); err != nil {
+			if m.Generation, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Generation"); err != nil {
 				return err
 			}
-			m.Generation = uint64(varint)
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Edits"); err != nil {
@@ -1506,11 +1440,9 @@ func (m *InstallList) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Started"); err != nil {
+			if m.Started, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Started"); err != nil {
 				return err
 			}
-			m.Started = int64(varint)
 		case 4:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Pages"); err != nil {
@@ -1554,17 +1486,13 @@ func (m *ListWritten) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Conflict = bool(v != 0)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Changed"); err != nil {
+			if m.Changed, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Changed"); err != nil {
 				return err
 			}
-			m.Changed = uint32(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Rows"); err != nil {
+			if m.Rows, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Rows"); err != nil {
 				return err
 			}
-			m.Rows = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1650,7 +1578,7 @@ func (m *DropListPart) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "DropListPart")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "DropListPart")
 		if err != nil {
 			return err
 		}

@@ -61,11 +61,7 @@ func (m *App) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.KeepsTimers {
 		i--
-		if m.KeepsTimers {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x1
 		i--
@@ -73,11 +69,7 @@ func (m *App) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.HasAliases {
 		i--
-		if m.HasAliases {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x1
 		i--
@@ -85,11 +77,7 @@ func (m *App) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Recovered {
 		i--
-		if m.Recovered {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x1
 		i--
@@ -144,11 +132,7 @@ func (m *App) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.HasCases {
 		i--
-		if m.HasCases {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x1
 		i--
@@ -186,11 +170,7 @@ func (m *App) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Deleting {
 		i--
-		if m.Deleting {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x50
 	}
@@ -715,11 +695,7 @@ func (m *LabelVersion) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Rebuilt {
 		i--
-		if m.Rebuilt {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x18
 	}
@@ -1141,11 +1117,7 @@ func (m *Apply) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.KeepTimers {
 		i--
-		if m.KeepTimers {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x1
 		i--
@@ -1153,11 +1125,7 @@ func (m *Apply) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.FixScripts {
 		i--
-		if m.FixScripts {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x78
 	}
@@ -1180,11 +1148,7 @@ func (m *Apply) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Retrains {
 		i--
-		if m.Retrains {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x60
 	}
@@ -1202,11 +1166,7 @@ func (m *Apply) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.DateTables {
 		i--
-		if m.DateTables {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x50
 	}
@@ -1226,11 +1186,7 @@ func (m *Apply) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.SeparateKeys {
 		i--
-		if m.SeparateKeys {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x38
 	}
@@ -1314,21 +1270,13 @@ func (m *AppRebuild) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Recovered {
 		i--
-		if m.Recovered {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x10
 	}
 	if m.DropExpired {
 		i--
-		if m.DropExpired {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x8
 	}
@@ -1635,31 +1583,19 @@ func (m *Listing) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Deleting {
 		i--
-		if m.Deleting {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x28
 	}
 	if m.Gone {
 		i--
-		if m.Gone {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x20
 	}
 	if m.Busy {
 		i--
-		if m.Busy {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x18
 	}
@@ -2424,29 +2360,21 @@ func (m *App) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Revision"); err != nil {
+			if m.Revision, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Revision"); err != nil {
 				return err
 			}
-			m.Revision = uint64(varint)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Changed"); err != nil {
+			if m.Changed, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Changed"); err != nil {
 				return err
 			}
-			m.Changed = int64(varint)
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "LastSeries"); err != nil {
+			if m.LastSeries, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "LastSeries"); err != nil {
 				return err
 			}
-			m.LastSeries = uint32(varint)
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Created"); err != nil {
+			if m.Created, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Created"); err != nil {
 				return err
 			}
-			m.Created = int64(varint)
 		case 8:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "History"); err != nil {
@@ -2493,23 +2421,17 @@ func (m *App) UnmarshalVT(dAtA []byte) (err error) {
 			m.EventTypes = append(m.EventTypes, string(dAtA[iNdEx:postIndex]))
 			iNdEx = postIndex
 		case 13:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Deletions"); err != nil {
+			if m.Deletions, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Deletions"); err != nil {
 				return err
 			}
-			m.Deletions = uint32(varint)
 		case 14:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Revised"); err != nil {
+			if m.Revised, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Revised"); err != nil {
 				return err
 			}
-			m.Revised = int64(varint)
 		case 15:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ExpiredBefore"); err != nil {
+			if m.ExpiredBefore, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "ExpiredBefore"); err != nil {
 				return err
 			}
-			m.ExpiredBefore = int64(varint)
 		case 16:
 			var v int
 			var varint uint64
@@ -2551,11 +2473,9 @@ func (m *App) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 20:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Rebuilt"); err != nil {
+			if m.Rebuilt, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Rebuilt"); err != nil {
 				return err
 			}
-			m.Rebuilt = int64(varint)
 		case 21:
 			var v int
 			var varint uint64
@@ -2638,11 +2558,9 @@ func (m *FormerTimer) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Replaced"); err != nil {
+			if m.Replaced, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Replaced"); err != nil {
 				return err
 			}
-			m.Replaced = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -2679,11 +2597,9 @@ func (m *FormerOwners) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Until"); err != nil {
+			if m.Until, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Until"); err != nil {
 				return err
 			}
-			m.Until = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -2751,18 +2667,13 @@ func (m *TableDate) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Time"); err != nil {
+			if m.Time, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Time"); err != nil {
 				return err
 			}
-			m.Time = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -2797,11 +2708,9 @@ func (m *Salt) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "FirstVersion"); err != nil {
+			if m.FirstVersion, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "FirstVersion"); err != nil {
 				return err
 			}
-			m.FirstVersion = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -2826,24 +2735,17 @@ func (m *Version) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Number"); err != nil {
+			if m.Number, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Number"); err != nil {
 				return err
 			}
-			m.Number = uint32(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Applied"); err != nil {
+			if m.Applied, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Applied"); err != nil {
 				return err
 			}
-			m.Applied = int64(varint)
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Source"); err != nil {
+			if m.Source, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Source"); err != nil {
 				return err
 			}
-			m.Source = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Spec"); err != nil {
@@ -2929,11 +2831,9 @@ func (m *Version) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 12:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ScriptsFrom"); err != nil {
+			if m.ScriptsFrom, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "ScriptsFrom"); err != nil {
 				return err
 			}
-			m.ScriptsFrom = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -2958,25 +2858,17 @@ func (m *LineGap) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Event"); err != nil {
+			if m.Event, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Event"); err != nil {
 				return err
 			}
-			m.Event = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Field"); err != nil {
+			if m.Field, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Field"); err != nil {
 				return err
 			}
-			m.Field = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Since"); err != nil {
+			if m.Since, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Since"); err != nil {
 				return err
 			}
-			m.Since = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3011,11 +2903,9 @@ func (m *LabelVersion) UnmarshalVT(dAtA []byte) (err error) {
 			m.Id = uint32(binary.LittleEndian.Uint32(dAtA[iNdEx:]))
 			iNdEx += 4
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Since"); err != nil {
+			if m.Since, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Since"); err != nil {
 				return err
 			}
-			m.Since = int64(varint)
 		case 3:
 			var v int
 			var varint uint64
@@ -3060,18 +2950,13 @@ func (m *SeriesSpec) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Since"); err != nil {
+			if m.Since, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Since"); err != nil {
 				return err
 			}
-			m.Since = int64(varint)
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Entity"); err != nil {
+			if m.Entity, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Entity"); err != nil {
 				return err
 			}
-			m.Entity = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Features"); err != nil {
@@ -3080,23 +2965,17 @@ func (m *SeriesSpec) UnmarshalVT(dAtA []byte) (err error) {
 			m.Features = append(m.Features, string(dAtA[iNdEx:postIndex]))
 			iNdEx = postIndex
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "IncompleteBefore"); err != nil {
+			if m.IncompleteBefore, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "IncompleteBefore"); err != nil {
 				return err
 			}
-			m.IncompleteBefore = int64(varint)
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "SkippedBefore"); err != nil {
+			if m.SkippedBefore, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "SkippedBefore"); err != nil {
 				return err
 			}
-			m.SkippedBefore = int64(varint)
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "UnsuppliedFrom"); err != nil {
+			if m.UnsuppliedFrom, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "UnsuppliedFrom"); err != nil {
 				return err
 			}
-			m.UnsuppliedFrom = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3121,17 +3000,13 @@ func (m *Supplied) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Since"); err != nil {
+			if m.Since, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Since"); err != nil {
 				return err
 			}
-			m.Since = int64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "UnsuppliedFrom"); err != nil {
+			if m.UnsuppliedFrom, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "UnsuppliedFrom"); err != nil {
 				return err
 			}
-			m.UnsuppliedFrom = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3156,44 +3031,29 @@ func (m *Applied) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Number"); err != nil {
+			if m.Number, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Number"); err != nil {
 				return err
 			}
-			m.Number = uint32(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Time"); err != nil {
+			if m.Time, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Time"); err != nil {
 				return err
 			}
-			m.Time = int64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Seq"); err != nil {
+			if m.Seq, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Seq"); err != nil {
 				return err
 			}
-			m.Seq = uint64(varint)
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Author"); err != nil {
+			if m.Author, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Author"); err != nil {
 				return err
 			}
-			m.Author = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 5:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Message"); err != nil {
+			if m.Message, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Message"); err != nil {
 				return err
 			}
-			m.Message = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 6:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "AuthorName"); err != nil {
+			if m.AuthorName, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "AuthorName"); err != nil {
 				return err
 			}
-			m.AuthorName = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3218,11 +3078,9 @@ func (m *Backfill) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Since"); err != nil {
+			if m.Since, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Since"); err != nil {
 				return err
 			}
-			m.Since = int64(varint)
 		case 2:
 			if wireType == 1 {
 				var v uint64
@@ -3286,11 +3144,9 @@ func (m *Backfill) UnmarshalVT(dAtA []byte) (err error) {
 				return decode.WrongType(wireType, "Done")
 			}
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ExpiredBefore"); err != nil {
+			if m.ExpiredBefore, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "ExpiredBefore"); err != nil {
 				return err
 			}
-			m.ExpiredBefore = int64(varint)
 		case 5:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Rebuild"); err != nil {
@@ -3304,11 +3160,9 @@ func (m *Backfill) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Stage"); err != nil {
+			if m.Stage, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Stage"); err != nil {
 				return err
 			}
-			m.Stage = uint32(varint)
 		case 7:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "ClearedLists"); err != nil {
@@ -3340,23 +3194,17 @@ func (m *StartStage) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Since"); err != nil {
+			if m.Since, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Since"); err != nil {
 				return err
 			}
-			m.Since = int64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Stage"); err != nil {
+			if m.Stage, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Stage"); err != nil {
 				return err
 			}
-			m.Stage = uint32(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ExpiredBefore"); err != nil {
+			if m.ExpiredBefore, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "ExpiredBefore"); err != nil {
 				return err
 			}
-			m.ExpiredBefore = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3381,12 +3229,9 @@ func (m *ListCleared) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "List"); err != nil {
+			if m.List, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "List"); err != nil {
 				return err
 			}
-			m.List = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3421,11 +3266,9 @@ func (m *HotKey) UnmarshalVT(dAtA []byte) (err error) {
 			m.Hash = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
 			iNdEx += 8
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Reported"); err != nil {
+			if m.Reported, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Reported"); err != nil {
 				return err
 			}
-			m.Reported = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3450,12 +3293,9 @@ func (m *Apply) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Source"); err != nil {
+			if m.Source, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Source"); err != nil {
 				return err
 			}
-			m.Source = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Spec"); err != nil {
@@ -3469,12 +3309,9 @@ func (m *Apply) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Author"); err != nil {
+			if m.Author, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Author"); err != nil {
 				return err
 			}
-			m.Author = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
 			if wireType == 1 {
 				var v uint64
@@ -3533,12 +3370,9 @@ func (m *Apply) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.SeparateKeys = bool(v != 0)
 		case 8:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Message"); err != nil {
+			if m.Message, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Message"); err != nil {
 				return err
 			}
-			m.Message = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 9:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Salt"); err != nil {
@@ -3588,12 +3422,9 @@ func (m *Apply) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 14:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "AuthorName"); err != nil {
+			if m.AuthorName, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "AuthorName"); err != nil {
 				return err
 			}
-			m.AuthorName = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 15:
 			var v int
 			var varint uint64
@@ -3673,17 +3504,13 @@ func (m *EntryRef) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Shard"); err != nil {
+			if m.Shard, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Shard"); err != nil {
 				return err
 			}
-			m.Shard = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Index"); err != nil {
+			if m.Index, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Index"); err != nil {
 				return err
 			}
-			m.Index = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3708,23 +3535,17 @@ func (m *PartFilled) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Since"); err != nil {
+			if m.Since, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Since"); err != nil {
 				return err
 			}
-			m.Since = int64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Part"); err != nil {
+			if m.Part, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Part"); err != nil {
 				return err
 			}
-			m.Part = uint32(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ExpiredBefore"); err != nil {
+			if m.ExpiredBefore, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "ExpiredBefore"); err != nil {
 				return err
 			}
-			m.ExpiredBefore = int64(varint)
 		case 4:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Cutoffs"); err != nil {
@@ -3759,18 +3580,13 @@ func (m *Cutoff) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Event"); err != nil {
+			if m.Event, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Event"); err != nil {
 				return err
 			}
-			m.Event = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Time"); err != nil {
+			if m.Time, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Time"); err != nil {
 				return err
 			}
-			m.Time = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3821,7 +3637,7 @@ func (m *Remove) UnmarshalVT(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "Remove")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "Remove")
 		if err != nil {
 			return err
 		}
@@ -3851,11 +3667,9 @@ func (m *Removed) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Revision"); err != nil {
+			if m.Revision, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Revision"); err != nil {
 				return err
 			}
-			m.Revision = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3913,18 +3727,13 @@ func (m *Listing) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Revision"); err != nil {
+			if m.Revision, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Revision"); err != nil {
 				return err
 			}
-			m.Revision = uint64(varint)
 		case 3:
 			var v int
 			var varint uint64
@@ -3950,11 +3759,9 @@ func (m *Listing) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Deleting = bool(v != 0)
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Ttl"); err != nil {
+			if m.Ttl, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Ttl"); err != nil {
 				return err
 			}
-			m.Ttl = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err

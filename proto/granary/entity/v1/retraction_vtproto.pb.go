@@ -73,11 +73,7 @@ func (m *RetractEvent) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.KeepsId {
 		i--
-		if m.KeepsId {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x1
 		i--
@@ -280,11 +276,7 @@ func (m *RetractionScope) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Labels {
 		i--
-		if m.Labels {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x30
 	}
@@ -401,11 +393,7 @@ func (m *VersionCheck) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Outdated {
 		i--
-		if m.Outdated {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x8
 	}
@@ -567,11 +555,7 @@ func (m *RetractedRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.KeepsId {
 		i--
-		if m.KeepsId {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x18
 	}
@@ -694,11 +678,7 @@ func (m *UndoProgress) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Rebuilding {
 		i--
-		if m.Rebuilding {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x8
 	}
@@ -997,17 +977,13 @@ func (m *RetractEvent) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Seq"); err != nil {
+			if m.Seq, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Seq"); err != nil {
 				return err
 			}
-			m.Seq = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Arrived"); err != nil {
+			if m.Arrived, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Arrived"); err != nil {
 				return err
 			}
-			m.Arrived = int64(varint)
 		case 3:
 			if wireType == 0 {
 				var v uint64
@@ -1046,31 +1022,21 @@ func (m *RetractEvent) UnmarshalVT(dAtA []byte) (err error) {
 				return decode.WrongType(wireType, "Rechecks")
 			}
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Type"); err != nil {
+			if m.Type, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Type"); err != nil {
 				return err
 			}
-			m.Type = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Time"); err != nil {
+			if m.Time, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Time"); err != nil {
 				return err
 			}
-			m.Time = int64(varint)
 		case 6:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "FreedId"); err != nil {
+			if m.FreedId, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "FreedId"); err != nil {
 				return err
 			}
-			m.FreedId = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Applied"); err != nil {
+			if m.Applied, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Applied"); err != nil {
 				return err
 			}
-			m.Applied = int64(varint)
 		case 8:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Own"); err != nil {
@@ -1099,12 +1065,9 @@ func (m *RetractEvent) UnmarshalVT(dAtA []byte) (err error) {
 			m.Cases = append(m.Cases, string(dAtA[iNdEx:postIndex]))
 			iNdEx = postIndex
 		case 11:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Review"); err != nil {
+			if m.Review, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Review"); err != nil {
 				return err
 			}
-			m.Review = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 12:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Labels"); err != nil {
@@ -1159,12 +1122,9 @@ func (m *RetractEvent) UnmarshalVT(dAtA []byte) (err error) {
 				return decode.WrongType(wireType, "Keys")
 			}
 		case 15:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Source"); err != nil {
+			if m.Source, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Source"); err != nil {
 				return err
 			}
-			m.Source = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 16:
 			var v int
 			var varint uint64
@@ -1271,30 +1231,21 @@ func (m *RetractionScope) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Type"); err != nil {
+			if m.Type, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Type"); err != nil {
 				return err
 			}
-			m.Type = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Time"); err != nil {
+			if m.Time, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Time"); err != nil {
 				return err
 			}
-			m.Time = int64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Arrived"); err != nil {
+			if m.Arrived, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Arrived"); err != nil {
 				return err
 			}
-			m.Arrived = int64(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Retracted"); err != nil {
+			if m.Retracted, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Retracted"); err != nil {
 				return err
 			}
-			m.Retracted = int64(varint)
 		case 5:
 			if wireType == 1 {
 				var v uint64
@@ -1358,31 +1309,21 @@ func (m *FreeID) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Seq"); err != nil {
+			if m.Seq, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Seq"); err != nil {
 				return err
 			}
-			m.Seq = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Arrived"); err != nil {
+			if m.Arrived, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Arrived"); err != nil {
 				return err
 			}
-			m.Arrived = int64(varint)
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Source"); err != nil {
+			if m.Source, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Source"); err != nil {
 				return err
 			}
-			m.Source = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Id"); err != nil {
+			if m.Id, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Id"); err != nil {
 				return err
 			}
-			m.Id = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1438,18 +1379,13 @@ func (m *RetractCase) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Arrived"); err != nil {
+			if m.Arrived, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Arrived"); err != nil {
 				return err
 			}
-			m.Arrived = int64(varint)
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Review"); err != nil {
+			if m.Review, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Review"); err != nil {
 				return err
 			}
-			m.Review = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1509,17 +1445,13 @@ func (m *Rebuild) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Born"); err != nil {
+			if m.Born, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Born"); err != nil {
 				return err
 			}
-			m.Born = int64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "LastRemoval"); err != nil {
+			if m.LastRemoval, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "LastRemoval"); err != nil {
 				return err
 			}
-			m.LastRemoval = uint64(varint)
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Series"); err != nil {

@@ -47,11 +47,7 @@ func (m *QueueRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.MajorUnits {
 		i--
-		if m.MajorUnits {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x20
 	}
@@ -114,31 +110,19 @@ func (m *QueueResponse) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Unusable {
 		i--
-		if m.Unusable {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x28
 	}
 	if m.Behind {
 		i--
-		if m.Behind {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x20
 	}
 	if m.NeedsApp {
 		i--
-		if m.NeedsApp {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x18
 	}

@@ -101,11 +101,7 @@ func (m *OpenReview) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Repeat {
 		i--
-		if m.Repeat {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x28
 	}
@@ -131,11 +127,7 @@ func (m *OpenReview) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Charged {
 		i--
-		if m.Charged {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x10
 	}
@@ -179,21 +171,13 @@ func (m *MarkReview) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Failed {
 		i--
-		if m.Failed {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x40
 	}
 	if m.Dismissed {
 		i--
-		if m.Dismissed {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x38
 	}
@@ -230,11 +214,7 @@ func (m *MarkReview) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Fraud {
 		i--
-		if m.Fraud {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x8
 	}
@@ -330,11 +310,7 @@ func (m *RemoveReview) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Reopen {
 		i--
-		if m.Reopen {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x8
 	}
@@ -501,11 +477,9 @@ func (m *Review) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Marked"); err != nil {
+			if m.Marked, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Marked"); err != nil {
 				return err
 			}
-			m.Marked = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -634,38 +608,25 @@ func (m *MarkReview) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Fraud = bool(v != 0)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Time"); err != nil {
+			if m.Time, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Time"); err != nil {
 				return err
 			}
-			m.Time = int64(varint)
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Reviewer"); err != nil {
+			if m.Reviewer, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Reviewer"); err != nil {
 				return err
 			}
-			m.Reviewer = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Note"); err != nil {
+			if m.Note, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Note"); err != nil {
 				return err
 			}
-			m.Note = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Replaces"); err != nil {
+			if m.Replaces, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Replaces"); err != nil {
 				return err
 			}
-			m.Replaces = int64(varint)
 		case 6:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "ReviewerName"); err != nil {
+			if m.ReviewerName, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "ReviewerName"); err != nil {
 				return err
 			}
-			m.ReviewerName = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 7:
 			var v int
 			var varint uint64
@@ -718,12 +679,9 @@ func (m *ResolveReview) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Label"); err != nil {
+			if m.Label, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Label"); err != nil {
 				return err
 			}
-			m.Label = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Event"); err != nil {
@@ -737,12 +695,9 @@ func (m *ResolveReview) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Owner"); err != nil {
+			if m.Owner, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Owner"); err != nil {
 				return err
 			}
-			m.Owner = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err

@@ -144,11 +144,7 @@ func (m *Count) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Retracted {
 		i--
-		if m.Retracted {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x28
 	}
@@ -603,11 +599,7 @@ func (m *Histogram) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Void {
 		i--
-		if m.Void {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x50
 	}
@@ -619,11 +611,7 @@ func (m *Histogram) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Stopped {
 		i--
-		if m.Stopped {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x40
 	}
@@ -677,11 +665,7 @@ func (m *Histogram) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Value {
 		i--
-		if m.Value {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x20
 	}
@@ -1439,11 +1423,9 @@ func (m *Tally) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "FirstDay"); err != nil {
+			if m.FirstDay, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "FirstDay"); err != nil {
 				return err
 			}
-			m.FirstDay = int64(varint)
 		case 4:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Mismatches"); err != nil {
@@ -1488,18 +1470,13 @@ func (m *Count) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Event"); err != nil {
+			if m.Event, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Event"); err != nil {
 				return err
 			}
-			m.Event = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Day"); err != nil {
+			if m.Day, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Day"); err != nil {
 				return err
 			}
-			m.Day = int64(varint)
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Decision"); err != nil {
@@ -1564,11 +1541,9 @@ func (m *Count) UnmarshalVT(dAtA []byte) (err error) {
 				return decode.WrongType(wireType, "FalseLabels")
 			}
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "LabelDay"); err != nil {
+			if m.LabelDay, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "LabelDay"); err != nil {
 				return err
 			}
-			m.LabelDay = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1773,12 +1748,9 @@ func (m *Mismatch) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Event"); err != nil {
+			if m.Event, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Event"); err != nil {
 				return err
 			}
-			m.Event = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			if wireType != 5 {
 				return decode.WrongType(wireType, "Label")
@@ -1822,11 +1794,9 @@ func (m *VersionTally) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Number"); err != nil {
+			if m.Number, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Number"); err != nil {
 				return err
 			}
-			m.Number = uint32(varint)
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Cells"); err != nil {
@@ -1861,59 +1831,37 @@ func (m *Cell) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Event"); err != nil {
+			if m.Event, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Event"); err != nil {
 				return err
 			}
-			m.Event = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Measure"); err != nil {
+			if m.Measure, iNdEx, err = decode.Int[Measure](dAtA, iNdEx, wireType, "Measure"); err != nil {
 				return err
 			}
-			m.Measure = Measure(varint)
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Rule"); err != nil {
+			if m.Rule, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Rule"); err != nil {
 				return err
 			}
-			m.Rule = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Outcome"); err != nil {
+			if m.Outcome, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Outcome"); err != nil {
 				return err
 			}
-			m.Outcome = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 5:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Listed"); err != nil {
+			if m.Listed, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Listed"); err != nil {
 				return err
 			}
-			m.Listed = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 6:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "ShadowRule"); err != nil {
+			if m.ShadowRule, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "ShadowRule"); err != nil {
 				return err
 			}
-			m.ShadowRule = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 7:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "ShadowOutcome"); err != nil {
+			if m.ShadowOutcome, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "ShadowOutcome"); err != nil {
 				return err
 			}
-			m.ShadowOutcome = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 8:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Decisions"); err != nil {
+			if m.Decisions, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Decisions"); err != nil {
 				return err
 			}
-			m.Decisions = int64(varint)
 		case 9:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Labels"); err != nil {
@@ -1937,11 +1885,9 @@ func (m *Cell) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 11:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "LabelDay"); err != nil {
+			if m.LabelDay, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "LabelDay"); err != nil {
 				return err
 			}
-			m.LabelDay = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1966,11 +1912,9 @@ func (m *DayTally) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Day"); err != nil {
+			if m.Day, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Day"); err != nil {
 				return err
 			}
-			m.Day = int64(varint)
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Histograms"); err != nil {
@@ -2015,19 +1959,13 @@ func (m *Histogram) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Event"); err != nil {
+			if m.Event, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Event"); err != nil {
 				return err
 			}
-			m.Event = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Model"); err != nil {
+			if m.Model, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Model"); err != nil {
 				return err
 			}
-			m.Model = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
 			if wireType != 5 {
 				return decode.WrongType(wireType, "Label")
@@ -2184,12 +2122,9 @@ func (m *SampleRequest) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Key"); err != nil {
+			if m.Key, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Key"); err != nil {
 				return err
 			}
-			m.Key = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			if wireType == 5 {
 				var v uint32
@@ -2257,11 +2192,9 @@ func (m *SampleResponse) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Maturity"); err != nil {
+			if m.Maturity, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Maturity"); err != nil {
 				return err
 			}
-			m.Maturity = int64(varint)
 		case 3:
 			if wireType == 5 {
 				var v uint32
@@ -2329,17 +2262,13 @@ func (m *SampleResponse) UnmarshalVT(dAtA []byte) (err error) {
 				return decode.WrongType(wireType, "Values")
 			}
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Recent"); err != nil {
+			if m.Recent, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Recent"); err != nil {
 				return err
 			}
-			m.Recent = uint32(varint)
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "RecentTime"); err != nil {
+			if m.RecentTime, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "RecentTime"); err != nil {
 				return err
 			}
-			m.RecentTime = int64(varint)
 		case 7:
 			if wireType == 0 {
 				var v int64
@@ -2401,12 +2330,9 @@ func (m *ModelsRequest) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Key"); err != nil {
+			if m.Key, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Key"); err != nil {
 				return err
 			}
-			m.Key = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -2431,12 +2357,9 @@ func (m *ListCount) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Event"); err != nil {
+			if m.Event, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Event"); err != nil {
 				return err
 			}
-			m.Event = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Assignment"); err != nil {
@@ -2450,54 +2373,37 @@ func (m *ListCount) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Variant"); err != nil {
+			if m.Variant, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Variant"); err != nil {
 				return err
 			}
-			m.Variant = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "FirstVersion"); err != nil {
+			if m.FirstVersion, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "FirstVersion"); err != nil {
 				return err
 			}
-			m.FirstVersion = uint32(varint)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "LastVersion"); err != nil {
+			if m.LastVersion, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "LastVersion"); err != nil {
 				return err
 			}
-			m.LastVersion = uint32(varint)
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Lists"); err != nil {
+			if m.Lists, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Lists"); err != nil {
 				return err
 			}
-			m.Lists = int64(varint)
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Items"); err != nil {
+			if m.Items, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Items"); err != nil {
 				return err
 			}
-			m.Items = int64(varint)
 		case 8:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Fallbacks"); err != nil {
+			if m.Fallbacks, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Fallbacks"); err != nil {
 				return err
 			}
-			m.Fallbacks = int64(varint)
 		case 9:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Degraded"); err != nil {
+			if m.Degraded, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Degraded"); err != nil {
 				return err
 			}
-			m.Degraded = int64(varint)
 		case 10:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Failed"); err != nil {
+			if m.Failed, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Failed"); err != nil {
 				return err
 			}
-			m.Failed = int64(varint)
 		case 11:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Labels"); err != nil {
@@ -2540,11 +2446,9 @@ func (m *ListCount) UnmarshalVT(dAtA []byte) (err error) {
 				return decode.WrongType(wireType, "Units")
 			}
 		case 13:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ListsWithUnit"); err != nil {
+			if m.ListsWithUnit, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "ListsWithUnit"); err != nil {
 				return err
 			}
-			m.ListsWithUnit = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err

@@ -380,11 +380,7 @@ func (m *TimerCause) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Imported {
 		i--
-		if m.Imported {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x28
 	}
@@ -1173,23 +1169,17 @@ func (m *Timers) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Reminder"); err != nil {
+			if m.Reminder, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Reminder"); err != nil {
 				return err
 			}
-			m.Reminder = uint64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Wake"); err != nil {
+			if m.Wake, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Wake"); err != nil {
 				return err
 			}
-			m.Wake = int64(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Queued"); err != nil {
+			if m.Queued, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Queued"); err != nil {
 				return err
 			}
-			m.Queued = int64(varint)
 		case 5:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "QueuedIn"); err != nil {
@@ -1224,18 +1214,13 @@ func (m *TimerQueued) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Queue"); err != nil {
+			if m.Queue, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Queue"); err != nil {
 				return err
 			}
-			m.Queue = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Time"); err != nil {
+			if m.Time, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Time"); err != nil {
 				return err
 			}
-			m.Time = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1260,12 +1245,9 @@ func (m *Timer) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Inputs"); err != nil {
@@ -1277,11 +1259,9 @@ func (m *Timer) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Floor"); err != nil {
+			if m.Floor, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Floor"); err != nil {
 				return err
 			}
-			m.Floor = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1316,17 +1296,13 @@ func (m *TimerInput) UnmarshalVT(dAtA []byte) (err error) {
 			m.Id = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
 			iNdEx += 8
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Time"); err != nil {
+			if m.Time, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Time"); err != nil {
 				return err
 			}
-			m.Time = int64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Deadline"); err != nil {
+			if m.Deadline, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Deadline"); err != nil {
 				return err
 			}
-			m.Deadline = int64(varint)
 		case 4:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Record"); err != nil {
@@ -1340,18 +1316,13 @@ func (m *TimerInput) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 5:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Queue"); err != nil {
+			if m.Queue, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Queue"); err != nil {
 				return err
 			}
-			m.Queue = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Former"); err != nil {
+			if m.Former, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Former"); err != nil {
 				return err
 			}
-			m.Former = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1376,24 +1347,17 @@ func (m *RecordRef) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Owner"); err != nil {
+			if m.Owner, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Owner"); err != nil {
 				return err
 			}
-			m.Owner = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Seq"); err != nil {
+			if m.Seq, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Seq"); err != nil {
 				return err
 			}
-			m.Seq = uint64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Arrived"); err != nil {
+			if m.Arrived, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Arrived"); err != nil {
 				return err
 			}
-			m.Arrived = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1418,19 +1382,13 @@ func (m *TimerSignal) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Key"); err != nil {
+			if m.Key, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Key"); err != nil {
 				return err
 			}
-			m.Key = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Input"); err != nil {
@@ -1487,12 +1445,9 @@ func (m *TimerCause) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Key"); err != nil {
+			if m.Key, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Key"); err != nil {
 				return err
 			}
-			m.Key = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "Id")
@@ -1550,7 +1505,7 @@ func (m *TimerWake) UnmarshalVT(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "TimerWake")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "TimerWake")
 		if err != nil {
 			return err
 		}
@@ -1590,12 +1545,9 @@ func (m *TimersChecked) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Queue"); err != nil {
+			if m.Queue, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Queue"); err != nil {
 				return err
 			}
-			m.Queue = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1620,18 +1572,13 @@ func (m *TimerDue) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Key"); err != nil {
+			if m.Key, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Key"); err != nil {
 				return err
 			}
-			m.Key = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Deadline"); err != nil {
+			if m.Deadline, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Deadline"); err != nil {
 				return err
 			}
-			m.Deadline = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1656,87 +1603,57 @@ func (m *TimerProgress) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Done"); err != nil {
+			if m.Done, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Done"); err != nil {
 				return err
 			}
-			m.Done = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Checked"); err != nil {
+			if m.Checked, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Checked"); err != nil {
 				return err
 			}
-			m.Checked = int64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "GraceUntil"); err != nil {
+			if m.GraceUntil, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "GraceUntil"); err != nil {
 				return err
 			}
-			m.GraceUntil = int64(varint)
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Feed"); err != nil {
+			if m.Feed, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Feed"); err != nil {
 				return err
 			}
-			m.Feed = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Dropped"); err != nil {
+			if m.Dropped, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Dropped"); err != nil {
 				return err
 			}
-			m.Dropped = uint64(varint)
 		case 6:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "DropReason"); err != nil {
+			if m.DropReason, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "DropReason"); err != nil {
 				return err
 			}
-			m.DropReason = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Outage"); err != nil {
+			if m.Outage, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Outage"); err != nil {
 				return err
 			}
-			m.Outage = int64(varint)
 		case 8:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Unstarted"); err != nil {
+			if m.Unstarted, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Unstarted"); err != nil {
 				return err
 			}
-			m.Unstarted = uint64(varint)
 		case 9:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "UnstartedReason"); err != nil {
+			if m.UnstartedReason, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "UnstartedReason"); err != nil {
 				return err
 			}
-			m.UnstartedReason = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 10:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "UnstartedAt"); err != nil {
+			if m.UnstartedAt, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "UnstartedAt"); err != nil {
 				return err
 			}
-			m.UnstartedAt = int64(varint)
 		case 11:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "ImportId"); err != nil {
+			if m.ImportId, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "ImportId"); err != nil {
 				return err
 			}
-			m.ImportId = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 12:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ImportBegan"); err != nil {
+			if m.ImportBegan, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "ImportBegan"); err != nil {
 				return err
 			}
-			m.ImportBegan = int64(varint)
 		case 13:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Imported"); err != nil {
+			if m.Imported, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Imported"); err != nil {
 				return err
 			}
-			m.Imported = int64(varint)
 		case 14:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Cursors"); err != nil {
@@ -1771,25 +1688,17 @@ func (m *TimerCursor) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Done"); err != nil {
+			if m.Done, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Done"); err != nil {
 				return err
 			}
-			m.Done = uint64(varint)
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Feed"); err != nil {
+			if m.Feed, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Feed"); err != nil {
 				return err
 			}
-			m.Feed = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1814,25 +1723,17 @@ func (m *TimerNote) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Unstarted"); err != nil {
+			if m.Unstarted, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Unstarted"); err != nil {
 				return err
 			}
-			m.Unstarted = uint64(varint)
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "UnstartedReason"); err != nil {
+			if m.UnstartedReason, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "UnstartedReason"); err != nil {
 				return err
 			}
-			m.UnstartedReason = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "ImportId"); err != nil {
+			if m.ImportId, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "ImportId"); err != nil {
 				return err
 			}
-			m.ImportId = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1857,18 +1758,13 @@ func (m *TimerVersion) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Since"); err != nil {
+			if m.Since, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Since"); err != nil {
 				return err
 			}
-			m.Since = int64(varint)
 		case 3:
 			if wireType == 0 {
 				var v int64

@@ -96,11 +96,7 @@ func (m *Shown) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Clicked {
 		i--
-		if m.Clicked {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x20
 	}
@@ -225,11 +221,7 @@ func (m *Rank) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.NoExploration {
 		i--
-		if m.NoExploration {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x10
 	}
@@ -463,21 +455,13 @@ func (m *Post) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Clicked {
 		i--
-		if m.Clicked {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x30
 	}
 	if m.Shown {
 		i--
-		if m.Shown {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x28
 	}
@@ -798,26 +782,17 @@ func (m *Posted) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Post"); err != nil {
+			if m.Post, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Post"); err != nil {
 				return err
 			}
-			m.Post = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Author"); err != nil {
+			if m.Author, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Author"); err != nil {
 				return err
 			}
-			m.Author = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Topic"); err != nil {
+			if m.Topic, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Topic"); err != nil {
 				return err
 			}
-			m.Topic = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -842,26 +817,17 @@ func (m *Shown) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Post"); err != nil {
+			if m.Post, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Post"); err != nil {
 				return err
 			}
-			m.Post = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Author"); err != nil {
+			if m.Author, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Author"); err != nil {
 				return err
 			}
-			m.Author = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Topic"); err != nil {
+			if m.Topic, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Topic"); err != nil {
 				return err
 			}
-			m.Topic = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
 			var v int
 			var varint uint64
@@ -894,12 +860,9 @@ func (m *Clicked) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Post"); err != nil {
+			if m.Post, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Post"); err != nil {
 				return err
 			}
-			m.Post = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -924,12 +887,9 @@ func (m *Removed) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Post"); err != nil {
+			if m.Post, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Post"); err != nil {
 				return err
 			}
-			m.Post = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -954,11 +914,9 @@ func (m *Rank) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Limit"); err != nil {
+			if m.Limit, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Limit"); err != nil {
 				return err
 			}
-			m.Limit = uint32(varint)
 		case 2:
 			var v int
 			var varint uint64
@@ -1024,26 +982,17 @@ func (m *RankedPost) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Post"); err != nil {
+			if m.Post, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Post"); err != nil {
 				return err
 			}
-			m.Post = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Author"); err != nil {
+			if m.Author, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Author"); err != nil {
 				return err
 			}
-			m.Author = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Topic"); err != nil {
+			if m.Topic, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Topic"); err != nil {
 				return err
 			}
-			m.Topic = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "Lift")
@@ -1175,32 +1124,21 @@ func (m *Post) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Id"); err != nil {
+			if m.Id, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Id"); err != nil {
 				return err
 			}
-			m.Id = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Author"); err != nil {
+			if m.Author, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Author"); err != nil {
 				return err
 			}
-			m.Author = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Topic"); err != nil {
+			if m.Topic, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Topic"); err != nil {
 				return err
 			}
-			m.Topic = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "PostedMicros"); err != nil {
+			if m.PostedMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "PostedMicros"); err != nil {
 				return err
 			}
-			m.PostedMicros = int64(varint)
 		case 5:
 			var v int
 			var varint uint64
@@ -1251,12 +1189,9 @@ func (m *Interest) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "Impressions")

@@ -549,11 +549,7 @@ func (m *Assessment) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.ReportsStop {
 		i--
-		if m.ReportsStop {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x70
 	}
@@ -599,11 +595,7 @@ func (m *Assessment) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.ModelSuspects {
 		i--
-		if m.ModelSuspects {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x38
 	}
@@ -928,11 +920,7 @@ func (m *Sampler) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.KeepsStops {
 		i--
-		if m.KeepsStops {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x20
 	}
@@ -1156,11 +1144,7 @@ func (m *Example) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Stopped {
 		i--
-		if m.Stopped {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x48
 	}
@@ -1171,11 +1155,7 @@ func (m *Example) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.History {
 		i--
-		if m.History {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x38
 	}
@@ -1375,11 +1355,7 @@ func (m *Trainer) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Scheduled {
 		i--
-		if m.Scheduled {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x28
 	}
@@ -2264,19 +2240,13 @@ func (m *Rule) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "When"); err != nil {
+			if m.When, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "When"); err != nil {
 				return err
 			}
-			m.When = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
 			var varint uint64
 			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Outcome"); err != nil {
@@ -2300,7 +2270,7 @@ func (m *GetPolicy) UnmarshalVT(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "GetPolicy")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "GetPolicy")
 		if err != nil {
 			return err
 		}
@@ -2342,11 +2312,9 @@ func (m *ReplacePolicy) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ExpectedVersion"); err != nil {
+			if m.ExpectedVersion, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "ExpectedVersion"); err != nil {
 				return err
 			}
-			m.ExpectedVersion = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -2364,7 +2332,7 @@ func (m *GetPolicyFile) UnmarshalVT(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "GetPolicyFile")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "GetPolicyFile")
 		if err != nil {
 			return err
 		}
@@ -2394,18 +2362,13 @@ func (m *PolicyFile) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Version"); err != nil {
+			if m.Version, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Version"); err != nil {
 				return err
 			}
-			m.Version = uint64(varint)
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Source"); err != nil {
+			if m.Source, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Source"); err != nil {
 				return err
 			}
-			m.Source = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -2430,12 +2393,9 @@ func (m *CheckPolicyFile) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Source"); err != nil {
+			if m.Source, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Source"); err != nil {
 				return err
 			}
-			m.Source = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -2472,12 +2432,9 @@ func (m *CheckedPolicy) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Error"); err != nil {
+			if m.Error, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Error"); err != nil {
 				return err
 			}
-			m.Error = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Warnings"); err != nil {
@@ -2509,11 +2466,9 @@ func (m *ActivePolicy) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Version"); err != nil {
+			if m.Version, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Version"); err != nil {
 				return err
 			}
-			m.Version = uint64(varint)
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Policy"); err != nil {
@@ -2562,12 +2517,9 @@ func (m *PolicyChanged) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Token"); err != nil {
+			if m.Token, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Token"); err != nil {
 				return err
 			}
-			m.Token = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -2604,12 +2556,9 @@ func (m *PolicySpread) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Token"); err != nil {
+			if m.Token, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Token"); err != nil {
 				return err
 			}
-			m.Token = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -2723,12 +2672,9 @@ func (m *Assessment) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			m.Reason = v1.Reason(varint)
 		case 6:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Rule"); err != nil {
+			if m.Rule, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Rule"); err != nil {
 				return err
 			}
-			m.Rule = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 7:
 			var v int
 			var varint uint64
@@ -2738,23 +2684,17 @@ func (m *Assessment) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.ModelSuspects = bool(v != 0)
 		case 8:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ModelVersion"); err != nil {
+			if m.ModelVersion, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "ModelVersion"); err != nil {
 				return err
 			}
-			m.ModelVersion = uint64(varint)
 		case 9:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "PolicyVersion"); err != nil {
+			if m.PolicyVersion, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "PolicyVersion"); err != nil {
 				return err
 			}
-			m.PolicyVersion = uint64(varint)
 		case 10:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ScorerSeq"); err != nil {
+			if m.ScorerSeq, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "ScorerSeq"); err != nil {
 				return err
 			}
-			m.ScorerSeq = uint64(varint)
 		case 11:
 			if wireType == 5 {
 				var v uint32
@@ -2838,39 +2778,25 @@ func (m *Score) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "TransactionId"); err != nil {
+			if m.TransactionId, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "TransactionId"); err != nil {
 				return err
 			}
-			m.TransactionId = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Account"); err != nil {
+			if m.Account, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Account"); err != nil {
 				return err
 			}
-			m.Account = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Merchant"); err != nil {
+			if m.Merchant, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Merchant"); err != nil {
 				return err
 			}
-			m.Merchant = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "AmountCents"); err != nil {
+			if m.AmountCents, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "AmountCents"); err != nil {
 				return err
 			}
-			m.AmountCents = int64(varint)
 		case 5:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Currency"); err != nil {
+			if m.Currency, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Currency"); err != nil {
 				return err
 			}
-			m.Currency = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 6:
 			if wireType == 5 {
 				var v uint32
@@ -2905,18 +2831,13 @@ func (m *Score) UnmarshalVT(dAtA []byte) (err error) {
 				return decode.WrongType(wireType, "Features")
 			}
 		case 7:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Token"); err != nil {
+			if m.Token, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Token"); err != nil {
 				return err
 			}
-			m.Token = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 8:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "FeatureVersion"); err != nil {
+			if m.FeatureVersion, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "FeatureVersion"); err != nil {
 				return err
 			}
-			m.FeatureVersion = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3134,17 +3055,13 @@ func (m *Sampler) UnmarshalVT(dAtA []byte) (err error) {
 			iNdEx += 8
 			m.Mass = float64(math.Float64frombits(v))
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ClockMicros"); err != nil {
+			if m.ClockMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "ClockMicros"); err != nil {
 				return err
 			}
-			m.ClockMicros = int64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "StoppedAtMicros"); err != nil {
+			if m.StoppedAtMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "StoppedAtMicros"); err != nil {
 				return err
 			}
-			m.StoppedAtMicros = int64(varint)
 		case 4:
 			var v int
 			var varint uint64
@@ -3177,11 +3094,9 @@ func (m *Model) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Version"); err != nil {
+			if m.Version, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Version"); err != nil {
 				return err
 			}
-			m.Version = uint64(varint)
 		case 2:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "Bias")
@@ -3371,11 +3286,9 @@ func (m *Model) UnmarshalVT(dAtA []byte) (err error) {
 				return decode.WrongType(wireType, "Values")
 			}
 		case 8:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "FeatureVersion"); err != nil {
+			if m.FeatureVersion, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "FeatureVersion"); err != nil {
 				return err
 			}
-			m.FeatureVersion = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3400,11 +3313,9 @@ func (m *MaturityChanged) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Days"); err != nil {
+			if m.Days, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Days"); err != nil {
 				return err
 			}
-			m.Days = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3439,11 +3350,9 @@ func (m *Example) UnmarshalVT(dAtA []byte) (err error) {
 			m.Id = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
 			iNdEx += 8
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "AtMicros"); err != nil {
+			if m.AtMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "AtMicros"); err != nil {
 				return err
 			}
-			m.AtMicros = int64(varint)
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Features"); err != nil {
@@ -3455,11 +3364,9 @@ func (m *Example) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Label"); err != nil {
+			if m.Label, iNdEx, err = decode.Int[Label](dAtA, iNdEx, wireType, "Label"); err != nil {
 				return err
 			}
-			m.Label = Label(varint)
 		case 5:
 			if wireType != 5 {
 				return decode.WrongType(wireType, "Weight")
@@ -3491,11 +3398,9 @@ func (m *Example) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.History = bool(v != 0)
 		case 8:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "DelayHours"); err != nil {
+			if m.DelayHours, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "DelayHours"); err != nil {
 				return err
 			}
-			m.DelayHours = uint32(varint)
 		case 9:
 			var v int
 			var varint uint64
@@ -3527,11 +3432,9 @@ func (m *Example) UnmarshalVT(dAtA []byte) (err error) {
 			iNdEx += 4
 			m.Remoteness = float32(math.Float32frombits(v))
 		case 12:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "DelaySeconds"); err != nil {
+			if m.DelaySeconds, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "DelaySeconds"); err != nil {
 				return err
 			}
-			m.DelaySeconds = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3556,11 +3459,9 @@ func (m *Train) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Fresh"); err != nil {
+			if m.Fresh, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Fresh"); err != nil {
 				return err
 			}
-			m.Fresh = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3605,17 +3506,13 @@ func (m *Trainer) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Fresh"); err != nil {
+			if m.Fresh, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Fresh"); err != nil {
 				return err
 			}
-			m.Fresh = uint32(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ClockMicros"); err != nil {
+			if m.ClockMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "ClockMicros"); err != nil {
 				return err
 			}
-			m.ClockMicros = int64(varint)
 		case 5:
 			var v int
 			var varint uint64
@@ -3633,23 +3530,17 @@ func (m *Trainer) UnmarshalVT(dAtA []byte) (err error) {
 			v = uint32(varint)
 			m.MaturityDays = &v
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ModelVersion"); err != nil {
+			if m.ModelVersion, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "ModelVersion"); err != nil {
 				return err
 			}
-			m.ModelVersion = uint64(varint)
 		case 8:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "TrainedAtMicros"); err != nil {
+			if m.TrainedAtMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "TrainedAtMicros"); err != nil {
 				return err
 			}
-			m.TrainedAtMicros = int64(varint)
 		case 9:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "LastAtMicros"); err != nil {
+			if m.LastAtMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "LastAtMicros"); err != nil {
 				return err
 			}
-			m.LastAtMicros = int64(varint)
 		case 10:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "ChargeSampler"); err != nil {
@@ -3699,17 +3590,13 @@ func (m *Trainer) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 14:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "MaturityMicros"); err != nil {
+			if m.MaturityMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "MaturityMicros"); err != nil {
 				return err
 			}
-			m.MaturityMicros = int64(varint)
 		case 15:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "StoppedAtMicros"); err != nil {
+			if m.StoppedAtMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "StoppedAtMicros"); err != nil {
 				return err
 			}
-			m.StoppedAtMicros = int64(varint)
 		case 16:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Retained"); err != nil {
@@ -3747,7 +3634,7 @@ func (m *GetStatus) UnmarshalVT(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "GetStatus")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "GetStatus")
 		if err != nil {
 			return err
 		}
@@ -3777,59 +3664,41 @@ func (m *Status) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ModelVersion"); err != nil {
+			if m.ModelVersion, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "ModelVersion"); err != nil {
 				return err
 			}
-			m.ModelVersion = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "TrainedAtMicros"); err != nil {
+			if m.TrainedAtMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "TrainedAtMicros"); err != nil {
 				return err
 			}
-			m.TrainedAtMicros = int64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Frauds"); err != nil {
+			if m.Frauds, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Frauds"); err != nil {
 				return err
 			}
-			m.Frauds = uint32(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Genuine"); err != nil {
+			if m.Genuine, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Genuine"); err != nil {
 				return err
 			}
-			m.Genuine = uint32(varint)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Waiting"); err != nil {
+			if m.Waiting, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Waiting"); err != nil {
 				return err
 			}
-			m.Waiting = uint32(varint)
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "MinFrauds"); err != nil {
+			if m.MinFrauds, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "MinFrauds"); err != nil {
 				return err
 			}
-			m.MinFrauds = uint32(varint)
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "MinGenuine"); err != nil {
+			if m.MinGenuine, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "MinGenuine"); err != nil {
 				return err
 			}
-			m.MinGenuine = uint32(varint)
 		case 8:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "WaitingFrauds"); err != nil {
+			if m.WaitingFrauds, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "WaitingFrauds"); err != nil {
 				return err
 			}
-			m.WaitingFrauds = uint32(varint)
 		case 9:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "MaturityHours"); err != nil {
+			if m.MaturityHours, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "MaturityHours"); err != nil {
 				return err
 			}
-			m.MaturityHours = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err

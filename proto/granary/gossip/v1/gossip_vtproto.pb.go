@@ -46,21 +46,13 @@ func (m *Metadata) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Joins {
 		i--
-		if m.Joins {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x60
 	}
 	if m.Leaving {
 		i--
-		if m.Leaving {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x58
 	}
@@ -272,17 +264,13 @@ func (m *Metadata) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Epoch"); err != nil {
+			if m.Epoch, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Epoch"); err != nil {
 				return err
 			}
-			m.Epoch = uint64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Node"); err != nil {
+			if m.Node, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Node"); err != nil {
 				return err
 			}
-			m.Node = uint64(varint)
 		case 4:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "Cluster")
@@ -294,40 +282,25 @@ func (m *Metadata) UnmarshalVT(dAtA []byte) (err error) {
 			m.Cluster = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
 			iNdEx += 8
 		case 5:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "PeerAddress"); err != nil {
+			if m.PeerAddress, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "PeerAddress"); err != nil {
 				return err
 			}
-			m.PeerAddress = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 6:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "ApiAddress"); err != nil {
+			if m.ApiAddress, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "ApiAddress"); err != nil {
 				return err
 			}
-			m.ApiAddress = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 7:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Zone"); err != nil {
+			if m.Zone, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Zone"); err != nil {
 				return err
 			}
-			m.Zone = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 8:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Version"); err != nil {
+			if m.Version, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Version"); err != nil {
 				return err
 			}
-			m.Version = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 9:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Goarch"); err != nil {
+			if m.Goarch, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Goarch"); err != nil {
 				return err
 			}
-			m.Goarch = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 10:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Load"); err != nil {
@@ -380,23 +353,17 @@ func (m *Load) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "EventsPerSecond"); err != nil {
+			if m.EventsPerSecond, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "EventsPerSecond"); err != nil {
 				return err
 			}
-			m.EventsPerSecond = uint32(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ShardsLed"); err != nil {
+			if m.ShardsLed, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "ShardsLed"); err != nil {
 				return err
 			}
-			m.ShardsLed = uint32(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Cpu"); err != nil {
+			if m.Cpu, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Cpu"); err != nil {
 				return err
 			}
-			m.Cpu = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err

@@ -281,11 +281,7 @@ func (m *Import) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Exact {
 		i--
-		if m.Exact {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x30
 	}
@@ -296,11 +292,7 @@ func (m *Import) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Untagged {
 		i--
-		if m.Untagged {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x20
 	}
@@ -408,31 +400,19 @@ func (m *Progressed) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Exact {
 		i--
-		if m.Exact {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x20
 	}
 	if m.Untagged {
 		i--
-		if m.Untagged {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x18
 	}
 	if m.Finished {
 		i--
-		if m.Finished {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x10
 	}
@@ -478,11 +458,7 @@ func (m *Undo) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Finished {
 		i--
-		if m.Finished {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x8
 	}
@@ -745,12 +721,9 @@ func (m *Started) UnmarshalVT(dAtA []byte) (err error) {
 				return decode.WrongType(wireType, "Contents")
 			}
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "File"); err != nil {
+			if m.File, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "File"); err != nil {
 				return err
 			}
-			m.File = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -847,11 +820,9 @@ func (m *Batch) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "StartedAtMicros"); err != nil {
+			if m.StartedAtMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "StartedAtMicros"); err != nil {
 				return err
 			}
-			m.StartedAtMicros = int64(varint)
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Finished"); err != nil {
@@ -893,7 +864,7 @@ func (m *Read) UnmarshalVT(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "Read")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "Read")
 		if err != nil {
 			return err
 		}
@@ -935,11 +906,9 @@ func (m *Record) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "AgeMicros"); err != nil {
+			if m.AgeMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "AgeMicros"); err != nil {
 				return err
 			}
-			m.AgeMicros = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -974,17 +943,13 @@ func (m *Import) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "StartedAtMicros"); err != nil {
+			if m.StartedAtMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "StartedAtMicros"); err != nil {
 				return err
 			}
-			m.StartedAtMicros = int64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Phase"); err != nil {
+			if m.Phase, iNdEx, err = decode.Int[Phase](dAtA, iNdEx, wireType, "Phase"); err != nil {
 				return err
 			}
-			m.Phase = Phase(varint)
 		case 4:
 			var v int
 			var varint uint64
@@ -994,11 +959,9 @@ func (m *Import) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Untagged = bool(v != 0)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "UndoneAtMicros"); err != nil {
+			if m.UndoneAtMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "UndoneAtMicros"); err != nil {
 				return err
 			}
-			m.UndoneAtMicros = int64(varint)
 		case 6:
 			var v int
 			var varint uint64
@@ -1031,31 +994,21 @@ func (m *File) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Event"); err != nil {
+			if m.Event, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Event"); err != nil {
 				return err
 			}
-			m.Event = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Events"); err != nil {
+			if m.Events, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Events"); err != nil {
 				return err
 			}
-			m.Events = uint64(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Published"); err != nil {
+			if m.Published, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Published"); err != nil {
 				return err
 			}
-			m.Published = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err

@@ -445,11 +445,7 @@ func (m *Conversation) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Muted {
 		i--
-		if m.Muted {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x18
 	}
@@ -672,26 +668,17 @@ func (m *Message) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Sender"); err != nil {
+			if m.Sender, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Sender"); err != nil {
 				return err
 			}
-			m.Sender = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Conversation"); err != nil {
+			if m.Conversation, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Conversation"); err != nil {
 				return err
 			}
-			m.Conversation = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Text"); err != nil {
+			if m.Text, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Text"); err != nil {
 				return err
 			}
-			m.Text = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -716,12 +703,9 @@ func (m *MarkRead) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Conversation"); err != nil {
+			if m.Conversation, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Conversation"); err != nil {
 				return err
 			}
-			m.Conversation = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -746,12 +730,9 @@ func (m *Mute) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Conversation"); err != nil {
+			if m.Conversation, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Conversation"); err != nil {
 				return err
 			}
-			m.Conversation = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -776,12 +757,9 @@ func (m *Unmute) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Conversation"); err != nil {
+			if m.Conversation, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Conversation"); err != nil {
 				return err
 			}
-			m.Conversation = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -806,12 +784,9 @@ func (m *Flush) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Conversation"); err != nil {
+			if m.Conversation, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Conversation"); err != nil {
 				return err
 			}
-			m.Conversation = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -836,44 +811,29 @@ func (m *Notification) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Number"); err != nil {
+			if m.Number, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Number"); err != nil {
 				return err
 			}
-			m.Number = uint64(varint)
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Conversation"); err != nil {
+			if m.Conversation, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Conversation"); err != nil {
 				return err
 			}
-			m.Conversation = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Messages"); err != nil {
+			if m.Messages, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Messages"); err != nil {
 				return err
 			}
-			m.Messages = uint64(varint)
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Sender"); err != nil {
+			if m.Sender, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Sender"); err != nil {
 				return err
 			}
-			m.Sender = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 5:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Preview"); err != nil {
+			if m.Preview, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Preview"); err != nil {
 				return err
 			}
-			m.Preview = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Unread"); err != nil {
+			if m.Unread, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Unread"); err != nil {
 				return err
 			}
-			m.Unread = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -891,7 +851,7 @@ func (m *Unread) UnmarshalVT(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "Unread")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "Unread")
 		if err != nil {
 			return err
 		}
@@ -921,11 +881,9 @@ func (m *UnreadCounts) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Total"); err != nil {
+			if m.Total, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Total"); err != nil {
 				return err
 			}
-			m.Total = uint64(varint)
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Conversations"); err != nil {
@@ -1029,11 +987,9 @@ func (m *Inbox) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Notifications"); err != nil {
+			if m.Notifications, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Notifications"); err != nil {
 				return err
 			}
-			m.Notifications = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1058,18 +1014,13 @@ func (m *Conversation) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Unread"); err != nil {
+			if m.Unread, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Unread"); err != nil {
 				return err
 			}
-			m.Unread = uint64(varint)
 		case 3:
 			var v int
 			var varint uint64
@@ -1079,11 +1030,9 @@ func (m *Conversation) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Muted = bool(v != 0)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "QuietUntilMicros"); err != nil {
+			if m.QuietUntilMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "QuietUntilMicros"); err != nil {
 				return err
 			}
-			m.QuietUntilMicros = int64(varint)
 		case 5:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Pending"); err != nil {

@@ -202,11 +202,7 @@ func (m *Subscribe) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Cancel {
 		i--
-		if m.Cancel {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x8
 	}
@@ -246,11 +242,7 @@ func (m *Subscription) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Active {
 		i--
-		if m.Active {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x8
 	}
@@ -1218,47 +1210,33 @@ func (m *Configure) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "SmaPeriod"); err != nil {
+			if m.SmaPeriod, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "SmaPeriod"); err != nil {
 				return err
 			}
-			m.SmaPeriod = uint32(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "EmaPeriod"); err != nil {
+			if m.EmaPeriod, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "EmaPeriod"); err != nil {
 				return err
 			}
-			m.EmaPeriod = uint32(varint)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "RsiPeriod"); err != nil {
+			if m.RsiPeriod, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "RsiPeriod"); err != nil {
 				return err
 			}
-			m.RsiPeriod = uint32(varint)
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "MacdFastPeriod"); err != nil {
+			if m.MacdFastPeriod, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "MacdFastPeriod"); err != nil {
 				return err
 			}
-			m.MacdFastPeriod = uint32(varint)
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "MacdSlowPeriod"); err != nil {
+			if m.MacdSlowPeriod, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "MacdSlowPeriod"); err != nil {
 				return err
 			}
-			m.MacdSlowPeriod = uint32(varint)
 		case 8:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "MacdSignalPeriod"); err != nil {
+			if m.MacdSignalPeriod, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "MacdSignalPeriod"); err != nil {
 				return err
 			}
-			m.MacdSignalPeriod = uint32(varint)
 		case 9:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "BollingerPeriod"); err != nil {
+			if m.BollingerPeriod, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "BollingerPeriod"); err != nil {
 				return err
 			}
-			m.BollingerPeriod = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1276,7 +1254,7 @@ func (m *CloseIdle) UnmarshalVT(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "CloseIdle")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "CloseIdle")
 		if err != nil {
 			return err
 		}
@@ -1379,17 +1357,13 @@ func (m *Bar) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "StartMicros"); err != nil {
+			if m.StartMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "StartMicros"); err != nil {
 				return err
 			}
-			m.StartMicros = int64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "EndMicros"); err != nil {
+			if m.EndMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "EndMicros"); err != nil {
 				return err
 			}
-			m.EndMicros = int64(varint)
 		case 3:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "Open")
@@ -1446,23 +1420,17 @@ func (m *Bar) UnmarshalVT(dAtA []byte) (err error) {
 			iNdEx += 8
 			m.Volume = float64(math.Float64frombits(v))
 		case 8:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Ticks"); err != nil {
+			if m.Ticks, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Ticks"); err != nil {
 				return err
 			}
-			m.Ticks = uint64(varint)
 		case 9:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "OpenNanos"); err != nil {
+			if m.OpenNanos, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "OpenNanos"); err != nil {
 				return err
 			}
-			m.OpenNanos = int64(varint)
 		case 10:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "CloseNanos"); err != nil {
+			if m.CloseNanos, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "CloseNanos"); err != nil {
 				return err
 			}
-			m.CloseNanos = int64(varint)
 		case 11:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Indicators"); err != nil {
@@ -1618,11 +1586,9 @@ func (m *Signal) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Side"); err != nil {
+			if m.Side, iNdEx, err = decode.Int[Side](dAtA, iNdEx, wireType, "Side"); err != nil {
 				return err
 			}
-			m.Side = Side(varint)
 		case 2:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "Price")
@@ -1696,7 +1662,7 @@ func (m *Quote) UnmarshalVT(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "Quote")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "Quote")
 		if err != nil {
 			return err
 		}
@@ -1761,11 +1727,9 @@ func (m *Quotation) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "LateCount"); err != nil {
+			if m.LateCount, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "LateCount"); err != nil {
 				return err
 			}
-			m.LateCount = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1849,11 +1813,9 @@ func (m *Instrument) UnmarshalVT(dAtA []byte) (err error) {
 				return decode.WrongType(wireType, "Clock")
 			}
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "LateCount"); err != nil {
+			if m.LateCount, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "LateCount"); err != nil {
 				return err
 			}
-			m.LateCount = uint64(varint)
 		case 5:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "Price")
@@ -1932,11 +1894,9 @@ func (m *Series) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Count"); err != nil {
+			if m.Count, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Count"); err != nil {
 				return err
 			}
-			m.Count = int64(varint)
 		case 2:
 			if wireType == 1 {
 				var v uint64
@@ -2037,11 +1997,9 @@ func (m *Series) UnmarshalVT(dAtA []byte) (err error) {
 			iNdEx += 8
 			m.Loss = float64(math.Float64frombits(v))
 		case 9:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Trend"); err != nil {
+			if m.Trend, iNdEx, err = decode.Int[Side](dAtA, iNdEx, wireType, "Trend"); err != nil {
 				return err
 			}
-			m.Trend = Side(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err

@@ -440,24 +440,17 @@ func (m *Start) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Owner"); err != nil {
+			if m.Owner, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Owner"); err != nil {
 				return err
 			}
-			m.Owner = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Parts"); err != nil {
+			if m.Parts, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Parts"); err != nil {
 				return err
 			}
-			m.Parts = uint32(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "TimeoutSeconds"); err != nil {
+			if m.TimeoutSeconds, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "TimeoutSeconds"); err != nil {
 				return err
 			}
-			m.TimeoutSeconds = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -482,18 +475,13 @@ func (m *Report) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Part"); err != nil {
+			if m.Part, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Part"); err != nil {
 				return err
 			}
-			m.Part = uint32(varint)
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Error"); err != nil {
+			if m.Error, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Error"); err != nil {
 				return err
 			}
-			m.Error = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -511,7 +499,7 @@ func (m *Expire) UnmarshalVT(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "Expire")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "Expire")
 		if err != nil {
 			return err
 		}
@@ -534,7 +522,7 @@ func (m *GetProgress) UnmarshalVT(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "GetProgress")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "GetProgress")
 		if err != nil {
 			return err
 		}
@@ -564,30 +552,21 @@ func (m *Progress) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Status"); err != nil {
+			if m.Status, iNdEx, err = decode.Int[Status](dAtA, iNdEx, wireType, "Status"); err != nil {
 				return err
 			}
-			m.Status = Status(varint)
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Owner"); err != nil {
+			if m.Owner, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Owner"); err != nil {
 				return err
 			}
-			m.Owner = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Parts"); err != nil {
+			if m.Parts, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Parts"); err != nil {
 				return err
 			}
-			m.Parts = uint32(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Reported"); err != nil {
+			if m.Reported, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Reported"); err != nil {
 				return err
 			}
-			m.Reported = uint32(varint)
 		case 5:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Failure"); err != nil {
@@ -624,11 +603,9 @@ func (m *Job) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Status"); err != nil {
+			if m.Status, iNdEx, err = decode.Int[Status](dAtA, iNdEx, wireType, "Status"); err != nil {
 				return err
 			}
-			m.Status = Status(varint)
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Start"); err != nil {
@@ -652,11 +629,9 @@ func (m *Job) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Reported"); err != nil {
+			if m.Reported, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Reported"); err != nil {
 				return err
 			}
-			m.Reported = uint32(varint)
 		case 5:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Failure"); err != nil {
@@ -670,29 +645,21 @@ func (m *Job) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "LastReportMicros"); err != nil {
+			if m.LastReportMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "LastReportMicros"); err != nil {
 				return err
 			}
-			m.LastReportMicros = int64(varint)
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "DeadlineMicros"); err != nil {
+			if m.DeadlineMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "DeadlineMicros"); err != nil {
 				return err
 			}
-			m.DeadlineMicros = int64(varint)
 		case 8:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ExpiresMicros"); err != nil {
+			if m.ExpiresMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "ExpiresMicros"); err != nil {
 				return err
 			}
-			m.ExpiresMicros = int64(varint)
 		case 9:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Reminder"); err != nil {
+			if m.Reminder, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Reminder"); err != nil {
 				return err
 			}
-			m.Reminder = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err

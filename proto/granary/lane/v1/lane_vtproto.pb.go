@@ -757,19 +757,13 @@ func (m *Transit) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Route"); err != nil {
+			if m.Route, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Route"); err != nil {
 				return err
 			}
-			m.Route = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Location"); err != nil {
+			if m.Location, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Location"); err != nil {
 				return err
 			}
-			m.Location = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Start"); err != nil {
@@ -818,19 +812,13 @@ func (m *Estimate) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Route"); err != nil {
+			if m.Route, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Route"); err != nil {
 				return err
 			}
-			m.Route = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Location"); err != nil {
+			if m.Location, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Location"); err != nil {
 				return err
 			}
-			m.Location = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Start"); err != nil {
@@ -867,12 +855,9 @@ func (m *Estimated) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Location"); err != nil {
+			if m.Location, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Location"); err != nil {
 				return err
 			}
-			m.Location = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Eta"); err != nil {
@@ -945,12 +930,9 @@ func (m *Suggestion) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Route"); err != nil {
+			if m.Route, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Route"); err != nil {
 				return err
 			}
-			m.Route = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Saving"); err != nil {
@@ -1055,12 +1037,9 @@ func (m *Route) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Median"); err != nil {
@@ -1086,11 +1065,9 @@ func (m *Route) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Deliveries"); err != nil {
+			if m.Deliveries, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Deliveries"); err != nil {
 				return err
 			}
-			m.Deliveries = uint32(varint)
 		case 5:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "LastDelivery"); err != nil {
@@ -1172,19 +1149,13 @@ func (m *Leg) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Route"); err != nil {
+			if m.Route, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Route"); err != nil {
 				return err
 			}
-			m.Route = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Location"); err != nil {
+			if m.Location, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Location"); err != nil {
 				return err
 			}
-			m.Location = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
 			if wireType == 0 {
 				var v int64

@@ -49,11 +49,7 @@ func (m *Seen) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.History {
 		i--
-		if m.History {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x30
 	}
@@ -163,11 +159,7 @@ func (m *Flagged) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.History {
 		i--
-		if m.History {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x30
 	}
@@ -180,11 +172,7 @@ func (m *Flagged) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Withdrawn {
 		i--
-		if m.Withdrawn {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x20
 	}
@@ -1162,32 +1150,21 @@ func (m *Seen) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "TransactionId"); err != nil {
+			if m.TransactionId, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "TransactionId"); err != nil {
 				return err
 			}
-			m.TransactionId = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Account"); err != nil {
+			if m.Account, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Account"); err != nil {
 				return err
 			}
-			m.Account = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "AmountCents"); err != nil {
+			if m.AmountCents, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "AmountCents"); err != nil {
 				return err
 			}
-			m.AmountCents = int64(varint)
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Currency"); err != nil {
+			if m.Currency, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Currency"); err != nil {
 				return err
 			}
-			m.Currency = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 5:
 			if wireType == 5 {
 				var v uint32
@@ -1253,12 +1230,9 @@ func (m *Attempted) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "TransactionId"); err != nil {
+			if m.TransactionId, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "TransactionId"); err != nil {
 				return err
 			}
-			m.TransactionId = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			var varint uint64
 			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Outcome"); err != nil {
@@ -1289,25 +1263,17 @@ func (m *Flagged) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "TransactionId"); err != nil {
+			if m.TransactionId, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "TransactionId"); err != nil {
 				return err
 			}
-			m.TransactionId = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Account"); err != nil {
+			if m.Account, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Account"); err != nil {
 				return err
 			}
-			m.Account = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ChargedAtMicros"); err != nil {
+			if m.ChargedAtMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "ChargedAtMicros"); err != nil {
 				return err
 			}
-			m.ChargedAtMicros = int64(varint)
 		case 4:
 			var v int
 			var varint uint64
@@ -1358,18 +1324,13 @@ func (m *Verified) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "TransactionId"); err != nil {
+			if m.TransactionId, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "TransactionId"); err != nil {
 				return err
 			}
-			m.TransactionId = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ChargedAtMicros"); err != nil {
+			if m.ChargedAtMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "ChargedAtMicros"); err != nil {
 				return err
 			}
-			m.ChargedAtMicros = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1387,7 +1348,7 @@ func (m *Refused) UnmarshalVT(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "Refused")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "Refused")
 		if err != nil {
 			return err
 		}
@@ -1427,17 +1388,13 @@ func (m *Merchant_Fraud) UnmarshalVT(dAtA []byte) (err error) {
 			m.Id = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
 			iNdEx += 8
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "AtMicros"); err != nil {
+			if m.AtMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "AtMicros"); err != nil {
 				return err
 			}
-			m.AtMicros = int64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "LabelledAtMicros"); err != nil {
+			if m.LabelledAtMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "LabelledAtMicros"); err != nil {
 				return err
 			}
-			m.LabelledAtMicros = int64(varint)
 		case 4:
 			if wireType != 5 {
 				return decode.WrongType(wireType, "AmountRatio")
@@ -1473,113 +1430,77 @@ func (m *Merchant) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Count"); err != nil {
+			if m.Count, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Count"); err != nil {
 				return err
 			}
-			m.Count = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Cents"); err != nil {
+			if m.Cents, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Cents"); err != nil {
 				return err
 			}
-			m.Cents = int64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "FirstAtMicros"); err != nil {
+			if m.FirstAtMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "FirstAtMicros"); err != nil {
 				return err
 			}
-			m.FirstAtMicros = int64(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "LastAtMicros"); err != nil {
+			if m.LastAtMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "LastAtMicros"); err != nil {
 				return err
 			}
-			m.LastAtMicros = int64(varint)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "DayCount"); err != nil {
+			if m.DayCount, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "DayCount"); err != nil {
 				return err
 			}
-			m.DayCount = uint64(varint)
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "DayCents"); err != nil {
+			if m.DayCents, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "DayCents"); err != nil {
 				return err
 			}
-			m.DayCents = int64(varint)
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "WeekCount"); err != nil {
+			if m.WeekCount, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "WeekCount"); err != nil {
 				return err
 			}
-			m.WeekCount = uint64(varint)
 		case 8:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "WeekCents"); err != nil {
+			if m.WeekCents, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "WeekCents"); err != nil {
 				return err
 			}
-			m.WeekCents = int64(varint)
 		case 9:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "MonthCount"); err != nil {
+			if m.MonthCount, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "MonthCount"); err != nil {
 				return err
 			}
-			m.MonthCount = uint64(varint)
 		case 10:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "MonthCents"); err != nil {
+			if m.MonthCents, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "MonthCents"); err != nil {
 				return err
 			}
-			m.MonthCents = int64(varint)
 		case 11:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "SettledDayCount"); err != nil {
+			if m.SettledDayCount, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "SettledDayCount"); err != nil {
 				return err
 			}
-			m.SettledDayCount = uint64(varint)
 		case 12:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "SettledWeekCount"); err != nil {
+			if m.SettledWeekCount, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "SettledWeekCount"); err != nil {
 				return err
 			}
-			m.SettledWeekCount = uint64(varint)
 		case 13:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "SettledMonthCount"); err != nil {
+			if m.SettledMonthCount, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "SettledMonthCount"); err != nil {
 				return err
 			}
-			m.SettledMonthCount = uint64(varint)
 		case 14:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "SettledDayFrauds"); err != nil {
+			if m.SettledDayFrauds, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "SettledDayFrauds"); err != nil {
 				return err
 			}
-			m.SettledDayFrauds = uint64(varint)
 		case 15:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "SettledWeekFrauds"); err != nil {
+			if m.SettledWeekFrauds, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "SettledWeekFrauds"); err != nil {
 				return err
 			}
-			m.SettledWeekFrauds = uint64(varint)
 		case 16:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "SettledMonthFrauds"); err != nil {
+			if m.SettledMonthFrauds, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "SettledMonthFrauds"); err != nil {
 				return err
 			}
-			m.SettledMonthFrauds = uint64(varint)
 		case 17:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "FraudCount"); err != nil {
+			if m.FraudCount, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "FraudCount"); err != nil {
 				return err
 			}
-			m.FraudCount = uint64(varint)
 		case 18:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Risk"); err != nil {
+			if m.Risk, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Risk"); err != nil {
 				return err
 			}
-			m.Risk = uint32(varint)
 		case 19:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "RecentIds"); err != nil {
@@ -1854,17 +1775,13 @@ func (m *Merchant) UnmarshalVT(dAtA []byte) (err error) {
 				return decode.WrongType(wireType, "FraudHourCounts")
 			}
 		case 28:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "VettedCount"); err != nil {
+			if m.VettedCount, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "VettedCount"); err != nil {
 				return err
 			}
-			m.VettedCount = uint64(varint)
 		case 29:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "RefusedCount"); err != nil {
+			if m.RefusedCount, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "RefusedCount"); err != nil {
 				return err
 			}
-			m.RefusedCount = uint64(varint)
 		case 30:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Currencies"); err != nil {
@@ -1964,11 +1881,9 @@ func (m *Merchant) UnmarshalVT(dAtA []byte) (err error) {
 				return decode.WrongType(wireType, "Sampled")
 			}
 		case 35:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ExtraBytes"); err != nil {
+			if m.ExtraBytes, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "ExtraBytes"); err != nil {
 				return err
 			}
-			m.ExtraBytes = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1993,38 +1908,25 @@ func (m *Vet) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "TransactionId"); err != nil {
+			if m.TransactionId, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "TransactionId"); err != nil {
 				return err
 			}
-			m.TransactionId = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Account"); err != nil {
+			if m.Account, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Account"); err != nil {
 				return err
 			}
-			m.Account = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "AmountCents"); err != nil {
+			if m.AmountCents, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "AmountCents"); err != nil {
 				return err
 			}
-			m.AmountCents = int64(varint)
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Token"); err != nil {
+			if m.Token, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Token"); err != nil {
 				return err
 			}
-			m.Token = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "AccountScore"); err != nil {
+			if m.AccountScore, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "AccountScore"); err != nil {
 				return err
 			}
-			m.AccountScore = uint32(varint)
 		case 6:
 			if wireType == 0 {
 				var v v1.Reason
@@ -2056,12 +1958,9 @@ func (m *Vet) UnmarshalVT(dAtA []byte) (err error) {
 				return decode.WrongType(wireType, "AccountReasons")
 			}
 		case 7:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Currency"); err != nil {
+			if m.Currency, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Currency"); err != nil {
 				return err
 			}
-			m.Currency = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 8:
 			if wireType == 5 {
 				var v uint32
@@ -2119,44 +2018,21 @@ func (m *Seen) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "TransactionId"); err != nil {
+			if m.TransactionId, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "TransactionId"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.TransactionId = stringValue
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Account"); err != nil {
+			if m.Account, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Account"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Account = stringValue
-			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "AmountCents"); err != nil {
+			if m.AmountCents, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "AmountCents"); err != nil {
 				return err
 			}
-			m.AmountCents = int64(varint)
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Currency"); err != nil {
+			if m.Currency, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Currency"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Currency = stringValue
-			iNdEx = postIndex
 		case 5:
 			if wireType == 5 {
 				var v uint32
@@ -2222,16 +2098,9 @@ func (m *Attempted) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "TransactionId"); err != nil {
+			if m.TransactionId, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "TransactionId"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.TransactionId = stringValue
-			iNdEx = postIndex
 		case 2:
 			var varint uint64
 			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Outcome"); err != nil {
@@ -2262,33 +2131,17 @@ func (m *Flagged) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "TransactionId"); err != nil {
+			if m.TransactionId, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "TransactionId"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.TransactionId = stringValue
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Account"); err != nil {
+			if m.Account, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Account"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Account = stringValue
-			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ChargedAtMicros"); err != nil {
+			if m.ChargedAtMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "ChargedAtMicros"); err != nil {
 				return err
 			}
-			m.ChargedAtMicros = int64(varint)
 		case 4:
 			var v int
 			var varint uint64
@@ -2336,22 +2189,13 @@ func (m *Verified) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "TransactionId"); err != nil {
+			if m.TransactionId, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "TransactionId"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.TransactionId = stringValue
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ChargedAtMicros"); err != nil {
+			if m.ChargedAtMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "ChargedAtMicros"); err != nil {
 				return err
 			}
-			m.ChargedAtMicros = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -2369,7 +2213,7 @@ func (m *Refused) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "Refused")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "Refused")
 		if err != nil {
 			return err
 		}
@@ -2409,17 +2253,13 @@ func (m *Merchant_Fraud) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			m.Id = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
 			iNdEx += 8
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "AtMicros"); err != nil {
+			if m.AtMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "AtMicros"); err != nil {
 				return err
 			}
-			m.AtMicros = int64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "LabelledAtMicros"); err != nil {
+			if m.LabelledAtMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "LabelledAtMicros"); err != nil {
 				return err
 			}
-			m.LabelledAtMicros = int64(varint)
 		case 4:
 			if wireType != 5 {
 				return decode.WrongType(wireType, "AmountRatio")
@@ -2455,113 +2295,77 @@ func (m *Merchant) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Count"); err != nil {
+			if m.Count, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Count"); err != nil {
 				return err
 			}
-			m.Count = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Cents"); err != nil {
+			if m.Cents, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Cents"); err != nil {
 				return err
 			}
-			m.Cents = int64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "FirstAtMicros"); err != nil {
+			if m.FirstAtMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "FirstAtMicros"); err != nil {
 				return err
 			}
-			m.FirstAtMicros = int64(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "LastAtMicros"); err != nil {
+			if m.LastAtMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "LastAtMicros"); err != nil {
 				return err
 			}
-			m.LastAtMicros = int64(varint)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "DayCount"); err != nil {
+			if m.DayCount, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "DayCount"); err != nil {
 				return err
 			}
-			m.DayCount = uint64(varint)
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "DayCents"); err != nil {
+			if m.DayCents, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "DayCents"); err != nil {
 				return err
 			}
-			m.DayCents = int64(varint)
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "WeekCount"); err != nil {
+			if m.WeekCount, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "WeekCount"); err != nil {
 				return err
 			}
-			m.WeekCount = uint64(varint)
 		case 8:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "WeekCents"); err != nil {
+			if m.WeekCents, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "WeekCents"); err != nil {
 				return err
 			}
-			m.WeekCents = int64(varint)
 		case 9:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "MonthCount"); err != nil {
+			if m.MonthCount, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "MonthCount"); err != nil {
 				return err
 			}
-			m.MonthCount = uint64(varint)
 		case 10:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "MonthCents"); err != nil {
+			if m.MonthCents, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "MonthCents"); err != nil {
 				return err
 			}
-			m.MonthCents = int64(varint)
 		case 11:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "SettledDayCount"); err != nil {
+			if m.SettledDayCount, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "SettledDayCount"); err != nil {
 				return err
 			}
-			m.SettledDayCount = uint64(varint)
 		case 12:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "SettledWeekCount"); err != nil {
+			if m.SettledWeekCount, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "SettledWeekCount"); err != nil {
 				return err
 			}
-			m.SettledWeekCount = uint64(varint)
 		case 13:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "SettledMonthCount"); err != nil {
+			if m.SettledMonthCount, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "SettledMonthCount"); err != nil {
 				return err
 			}
-			m.SettledMonthCount = uint64(varint)
 		case 14:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "SettledDayFrauds"); err != nil {
+			if m.SettledDayFrauds, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "SettledDayFrauds"); err != nil {
 				return err
 			}
-			m.SettledDayFrauds = uint64(varint)
 		case 15:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "SettledWeekFrauds"); err != nil {
+			if m.SettledWeekFrauds, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "SettledWeekFrauds"); err != nil {
 				return err
 			}
-			m.SettledWeekFrauds = uint64(varint)
 		case 16:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "SettledMonthFrauds"); err != nil {
+			if m.SettledMonthFrauds, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "SettledMonthFrauds"); err != nil {
 				return err
 			}
-			m.SettledMonthFrauds = uint64(varint)
 		case 17:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "FraudCount"); err != nil {
+			if m.FraudCount, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "FraudCount"); err != nil {
 				return err
 			}
-			m.FraudCount = uint64(varint)
 		case 18:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Risk"); err != nil {
+			if m.Risk, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Risk"); err != nil {
 				return err
 			}
-			m.Risk = uint32(varint)
 		case 19:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "RecentIds"); err != nil {
@@ -2844,17 +2648,13 @@ func (m *Merchant) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 				return decode.WrongType(wireType, "FraudHourCounts")
 			}
 		case 28:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "VettedCount"); err != nil {
+			if m.VettedCount, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "VettedCount"); err != nil {
 				return err
 			}
-			m.VettedCount = uint64(varint)
 		case 29:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "RefusedCount"); err != nil {
+			if m.RefusedCount, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "RefusedCount"); err != nil {
 				return err
 			}
-			m.RefusedCount = uint64(varint)
 		case 30:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Currencies"); err != nil {
@@ -2951,11 +2751,9 @@ func (m *Merchant) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 				return decode.WrongType(wireType, "Sampled")
 			}
 		case 35:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ExtraBytes"); err != nil {
+			if m.ExtraBytes, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "ExtraBytes"); err != nil {
 				return err
 			}
-			m.ExtraBytes = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -2980,50 +2778,25 @@ func (m *Vet) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "TransactionId"); err != nil {
+			if m.TransactionId, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "TransactionId"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.TransactionId = stringValue
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Account"); err != nil {
+			if m.Account, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Account"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Account = stringValue
-			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "AmountCents"); err != nil {
+			if m.AmountCents, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "AmountCents"); err != nil {
 				return err
 			}
-			m.AmountCents = int64(varint)
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Token"); err != nil {
+			if m.Token, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Token"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Token = stringValue
-			iNdEx = postIndex
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "AccountScore"); err != nil {
+			if m.AccountScore, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "AccountScore"); err != nil {
 				return err
 			}
-			m.AccountScore = uint32(varint)
 		case 6:
 			if wireType == 0 {
 				var v v1.Reason
@@ -3055,16 +2828,9 @@ func (m *Vet) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 				return decode.WrongType(wireType, "AccountReasons")
 			}
 		case 7:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Currency"); err != nil {
+			if m.Currency, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Currency"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Currency = stringValue
-			iNdEx = postIndex
 		case 8:
 			if wireType == 5 {
 				var v uint32

@@ -139,19 +139,13 @@ func (m *Webhook) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Url"); err != nil {
+			if m.Url, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Url"); err != nil {
 				return err
 			}
-			m.Url = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "SecretName"); err != nil {
+			if m.SecretName, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "SecretName"); err != nil {
 				return err
 			}
-			m.SecretName = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -176,12 +170,9 @@ func (m *KafkaSink) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Topic"); err != nil {
+			if m.Topic, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Topic"); err != nil {
 				return err
 			}
-			m.Topic = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err

@@ -70,11 +70,7 @@ func (m *Subscription) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Features {
 		i--
-		if m.Features {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x70
 	}
@@ -314,11 +310,7 @@ func (m *Start) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Beginning {
 		i--
-		if m.Beginning {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x8
 	}
@@ -450,11 +442,7 @@ func (m *SubscriptionStatus) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.LagTruncated {
 		i--
-		if m.LagTruncated {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x18
 	}
@@ -543,11 +531,7 @@ func (m *CreateSubscriptionRequest) MarshalToSizedBufferVT(dAtA []byte) (int, er
 	}
 	if m.Paused {
 		i--
-		if m.Paused {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x18
 	}
@@ -601,11 +585,7 @@ func (m *CreateSubscriptionResponse) MarshalToSizedBufferVT(dAtA []byte) (int, e
 	}
 	if m.MaxSilenceApplies {
 		i--
-		if m.MaxSilenceApplies {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x38
 	}
@@ -620,41 +600,25 @@ func (m *CreateSubscriptionResponse) MarshalToSizedBufferVT(dAtA []byte) (int, e
 	}
 	if m.Features {
 		i--
-		if m.Features {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x28
 	}
 	if m.Paused {
 		i--
-		if m.Paused {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x20
 	}
 	if m.Restricted {
 		i--
-		if m.Restricted {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x18
 	}
 	if m.Existed {
 		i--
-		if m.Existed {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x10
 	}
@@ -954,11 +918,7 @@ func (m *SeekResponse) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Incomplete {
 		i--
-		if m.Incomplete {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x8
 	}
@@ -1027,11 +987,7 @@ func (m *ResumeResponse) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.WasPaused {
 		i--
-		if m.WasPaused {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x8
 	}
@@ -1137,11 +1093,7 @@ func (m *PullRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Json {
 		i--
-		if m.Json {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x30
 	}
@@ -1209,11 +1161,7 @@ func (m *PullResponse) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Ordered {
 		i--
-		if m.Ordered {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x20
 	}
@@ -1284,11 +1232,7 @@ func (m *Message) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Tombstone {
 		i--
-		if m.Tombstone {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x50
 	}
@@ -1484,11 +1428,7 @@ func (m *NackRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.DeadLetter {
 		i--
-		if m.DeadLetter {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x30
 	}
@@ -2545,32 +2485,21 @@ func (m *Subscription) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Stream"); err != nil {
+			if m.Stream, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Stream"); err != nil {
 				return err
 			}
-			m.Stream = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Mode"); err != nil {
+			if m.Mode, iNdEx, err = decode.Int[Mode](dAtA, iNdEx, wireType, "Mode"); err != nil {
 				return err
 			}
-			m.Mode = Mode(varint)
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Filter"); err != nil {
+			if m.Filter, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Filter"); err != nil {
 				return err
 			}
-			m.Filter = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 5:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "LeaseDuration"); err != nil {
@@ -2608,18 +2537,13 @@ func (m *Subscription) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 8:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "MaxAttempts"); err != nil {
+			if m.MaxAttempts, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "MaxAttempts"); err != nil {
 				return err
 			}
-			m.MaxAttempts = uint32(varint)
 		case 9:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "DeadLetterTopic"); err != nil {
+			if m.DeadLetterTopic, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "DeadLetterTopic"); err != nil {
 				return err
 			}
-			m.DeadLetterTopic = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 10:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Kind"); err != nil {
@@ -2722,40 +2646,25 @@ func (m *KindSink) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Kind"); err != nil {
+			if m.Kind, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Kind"); err != nil {
 				return err
 			}
-			m.Kind = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Type"); err != nil {
+			if m.Type, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Type"); err != nil {
 				return err
 			}
-			m.Type = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Key"); err != nil {
+			if m.Key, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Key"); err != nil {
 				return err
 			}
-			m.Key = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "App"); err != nil {
+			if m.App, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "App"); err != nil {
 				return err
 			}
-			m.App = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 5:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Source"); err != nil {
+			if m.Source, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Source"); err != nil {
 				return err
 			}
-			m.Source = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -2835,11 +2744,9 @@ func (m *SubscriptionStatus) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Lag"); err != nil {
+			if m.Lag, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Lag"); err != nil {
 				return err
 			}
-			m.Lag = uint64(varint)
 		case 3:
 			var v int
 			var varint uint64
@@ -2861,23 +2768,17 @@ func (m *SubscriptionStatus) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Leased"); err != nil {
+			if m.Leased, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Leased"); err != nil {
 				return err
 			}
-			m.Leased = uint64(varint)
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Acked"); err != nil {
+			if m.Acked, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Acked"); err != nil {
 				return err
 			}
-			m.Acked = uint64(varint)
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "DeadLettered"); err != nil {
+			if m.DeadLettered, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "DeadLettered"); err != nil {
 				return err
 			}
-			m.DeadLettered = uint64(varint)
 		case 8:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Consumers"); err != nil {
@@ -2886,25 +2787,17 @@ func (m *SubscriptionStatus) UnmarshalVT(dAtA []byte) (err error) {
 			m.Consumers = append(m.Consumers, string(dAtA[iNdEx:postIndex]))
 			iNdEx = postIndex
 		case 9:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "LastError"); err != nil {
+			if m.LastError, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "LastError"); err != nil {
 				return err
 			}
-			m.LastError = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 10:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Paused"); err != nil {
+			if m.Paused, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Paused"); err != nil {
 				return err
 			}
-			m.Paused = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 11:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Expired"); err != nil {
+			if m.Expired, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Expired"); err != nil {
 				return err
 			}
-			m.Expired = uint64(varint)
 		case 12:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Stalled"); err != nil {
@@ -2916,37 +2809,25 @@ func (m *SubscriptionStatus) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 13:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Gaps"); err != nil {
+			if m.Gaps, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Gaps"); err != nil {
 				return err
 			}
-			m.Gaps = uint64(varint)
 		case 14:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "FilterFailures"); err != nil {
+			if m.FilterFailures, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "FilterFailures"); err != nil {
 				return err
 			}
-			m.FilterFailures = uint64(varint)
 		case 15:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "FilterError"); err != nil {
+			if m.FilterError, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "FilterError"); err != nil {
 				return err
 			}
-			m.FilterError = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 16:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Mismatches"); err != nil {
+			if m.Mismatches, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Mismatches"); err != nil {
 				return err
 			}
-			m.Mismatches = uint64(varint)
 		case 17:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Mismatch"); err != nil {
+			if m.Mismatch, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Mismatch"); err != nil {
 				return err
 			}
-			m.Mismatch = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -2971,18 +2852,13 @@ func (m *StalledShard) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Shard"); err != nil {
+			if m.Shard, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Shard"); err != nil {
 				return err
 			}
-			m.Shard = uint64(varint)
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Reason"); err != nil {
+			if m.Reason, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Reason"); err != nil {
 				return err
 			}
-			m.Reason = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3144,12 +3020,9 @@ func (m *GetSubscriptionRequest) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Subscription"); err != nil {
+			if m.Subscription, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Subscription"); err != nil {
 				return err
 			}
-			m.Subscription = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3209,12 +3082,9 @@ func (m *ListSubscriptionsRequest) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Stream"); err != nil {
+			if m.Stream, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Stream"); err != nil {
 				return err
 			}
-			m.Stream = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3272,12 +3142,9 @@ func (m *DeleteSubscriptionRequest) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Subscription"); err != nil {
+			if m.Subscription, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Subscription"); err != nil {
 				return err
 			}
-			m.Subscription = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3295,7 +3162,7 @@ func (m *DeleteSubscriptionResponse) UnmarshalVT(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "DeleteSubscriptionResponse")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "DeleteSubscriptionResponse")
 		if err != nil {
 			return err
 		}
@@ -3325,12 +3192,9 @@ func (m *SeekRequest) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Subscription"); err != nil {
+			if m.Subscription, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Subscription"); err != nil {
 				return err
 			}
-			m.Subscription = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Start"); err != nil {
@@ -3398,12 +3262,9 @@ func (m *ResumeRequest) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Subscription"); err != nil {
+			if m.Subscription, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Subscription"); err != nil {
 				return err
 			}
-			m.Subscription = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3459,12 +3320,9 @@ func (m *RestrictSubscriptionRequest) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Subscription"); err != nil {
+			if m.Subscription, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Subscription"); err != nil {
 				return err
 			}
-			m.Subscription = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "AllowedConsumers"); err != nil {
@@ -3489,7 +3347,7 @@ func (m *RestrictSubscriptionResponse) UnmarshalVT(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "RestrictSubscriptionResponse")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "RestrictSubscriptionResponse")
 		if err != nil {
 			return err
 		}
@@ -3519,31 +3377,21 @@ func (m *PullRequest) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Subscription"); err != nil {
+			if m.Subscription, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Subscription"); err != nil {
 				return err
 			}
-			m.Subscription = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Consumer"); err != nil {
+			if m.Consumer, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Consumer"); err != nil {
 				return err
 			}
-			m.Consumer = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "MaxMessages"); err != nil {
+			if m.MaxMessages, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "MaxMessages"); err != nil {
 				return err
 			}
-			m.MaxMessages = uint32(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "MinMessages"); err != nil {
+			if m.MinMessages, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "MinMessages"); err != nil {
 				return err
 			}
-			m.MinMessages = uint32(varint)
 		case 5:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Wait"); err != nil {
@@ -3598,11 +3446,9 @@ func (m *PullResponse) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Lease"); err != nil {
+			if m.Lease, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Lease"); err != nil {
 				return err
 			}
-			m.Lease = uint64(varint)
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "LeaseDuration"); err != nil {
@@ -3647,25 +3493,17 @@ func (m *Message) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Id"); err != nil {
+			if m.Id, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Id"); err != nil {
 				return err
 			}
-			m.Id = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "AckId"); err != nil {
+			if m.AckId, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "AckId"); err != nil {
 				return err
 			}
-			m.AckId = uint64(varint)
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Key"); err != nil {
+			if m.Key, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Key"); err != nil {
 				return err
 			}
-			m.Key = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Data"); err != nil {
@@ -3753,19 +3591,13 @@ func (m *Message) UnmarshalVT(dAtA []byte) (err error) {
 			m.Headers[mapkey] = mapvalue
 			iNdEx = postIndex
 		case 6:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Type"); err != nil {
+			if m.Type, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Type"); err != nil {
 				return err
 			}
-			m.Type = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 7:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Grain"); err != nil {
+			if m.Grain, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Grain"); err != nil {
 				return err
 			}
-			m.Grain = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 8:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Time"); err != nil {
@@ -3779,11 +3611,9 @@ func (m *Message) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 9:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Attempt"); err != nil {
+			if m.Attempt, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Attempt"); err != nil {
 				return err
 			}
-			m.Attempt = uint32(varint)
 		case 10:
 			var v int
 			var varint uint64
@@ -3828,18 +3658,13 @@ func (m *AckRequest) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Subscription"); err != nil {
+			if m.Subscription, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Subscription"); err != nil {
 				return err
 			}
-			m.Subscription = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Lease"); err != nil {
+			if m.Lease, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Lease"); err != nil {
 				return err
 			}
-			m.Lease = uint64(varint)
 		case 3:
 			if wireType == 0 {
 				var v uint64
@@ -3894,7 +3719,7 @@ func (m *AckResponse) UnmarshalVT(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "AckResponse")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "AckResponse")
 		if err != nil {
 			return err
 		}
@@ -3924,18 +3749,13 @@ func (m *NackRequest) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Subscription"); err != nil {
+			if m.Subscription, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Subscription"); err != nil {
 				return err
 			}
-			m.Subscription = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Lease"); err != nil {
+			if m.Lease, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Lease"); err != nil {
 				return err
 			}
-			m.Lease = uint64(varint)
 		case 3:
 			if wireType == 0 {
 				var v uint64
@@ -3986,12 +3806,9 @@ func (m *NackRequest) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 5:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Reason"); err != nil {
+			if m.Reason, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Reason"); err != nil {
 				return err
 			}
-			m.Reason = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 6:
 			var v int
 			var varint uint64
@@ -4017,7 +3834,7 @@ func (m *NackResponse) UnmarshalVT(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "NackResponse")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "NackResponse")
 		if err != nil {
 			return err
 		}
@@ -4047,18 +3864,13 @@ func (m *ExtendRequest) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Subscription"); err != nil {
+			if m.Subscription, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Subscription"); err != nil {
 				return err
 			}
-			m.Subscription = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Lease"); err != nil {
+			if m.Lease, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Lease"); err != nil {
 				return err
 			}
-			m.Lease = uint64(varint)
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "LeaseDuration"); err != nil {
@@ -4088,7 +3900,7 @@ func (m *ExtendResponse) UnmarshalVT(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "ExtendResponse")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "ExtendResponse")
 		if err != nil {
 			return err
 		}
@@ -4118,19 +3930,13 @@ func (m *ReleaseRequest) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Subscription"); err != nil {
+			if m.Subscription, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Subscription"); err != nil {
 				return err
 			}
-			m.Subscription = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Consumer"); err != nil {
+			if m.Consumer, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Consumer"); err != nil {
 				return err
 			}
-			m.Consumer = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -4148,7 +3954,7 @@ func (m *ReleaseResponse) UnmarshalVT(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "ReleaseResponse")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "ReleaseResponse")
 		if err != nil {
 			return err
 		}
@@ -4178,19 +3984,13 @@ func (m *AttachRequest) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Subscription"); err != nil {
+			if m.Subscription, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Subscription"); err != nil {
 				return err
 			}
-			m.Subscription = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Consumer"); err != nil {
+			if m.Consumer, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Consumer"); err != nil {
 				return err
 			}
-			m.Consumer = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -4208,7 +4008,7 @@ func (m *AttachResponse) UnmarshalVT(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "AttachResponse")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "AttachResponse")
 		if err != nil {
 			return err
 		}

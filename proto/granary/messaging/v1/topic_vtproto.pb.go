@@ -148,11 +148,7 @@ func (m *CreateTopicResponse) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Existed {
 		i--
-		if m.Existed {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x10
 	}
@@ -410,11 +406,7 @@ func (m *TopicMessage) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Tombstone {
 		i--
-		if m.Tombstone {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x28
 	}
@@ -707,18 +699,13 @@ func (m *Topic) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Retention"); err != nil {
+			if m.Retention, iNdEx, err = decode.Int[Retention](dAtA, iNdEx, wireType, "Retention"); err != nil {
 				return err
 			}
-			m.Retention = Retention(varint)
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "MaxAge"); err != nil {
@@ -732,17 +719,13 @@ func (m *Topic) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Partitions"); err != nil {
+			if m.Partitions, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Partitions"); err != nil {
 				return err
 			}
-			m.Partitions = uint32(varint)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Id"); err != nil {
+			if m.Id, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Id"); err != nil {
 				return err
 			}
-			m.Id = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -838,7 +821,7 @@ func (m *ListTopicsRequest) UnmarshalVT(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "ListTopicsRequest")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "ListTopicsRequest")
 		if err != nil {
 			return err
 		}
@@ -901,12 +884,9 @@ func (m *DeleteTopicRequest) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Topic"); err != nil {
+			if m.Topic, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Topic"); err != nil {
 				return err
 			}
-			m.Topic = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -924,7 +904,7 @@ func (m *DeleteTopicResponse) UnmarshalVT(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "DeleteTopicResponse")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "DeleteTopicResponse")
 		if err != nil {
 			return err
 		}
@@ -954,12 +934,9 @@ func (m *PublishRequest) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Topic"); err != nil {
+			if m.Topic, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Topic"); err != nil {
 				return err
 			}
-			m.Topic = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Messages"); err != nil {
@@ -971,19 +948,13 @@ func (m *PublishRequest) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "BatchId"); err != nil {
+			if m.BatchId, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "BatchId"); err != nil {
 				return err
 			}
-			m.BatchId = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Producer"); err != nil {
+			if m.Producer, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Producer"); err != nil {
 				return err
 			}
-			m.Producer = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1008,12 +979,9 @@ func (m *TopicMessage) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Key"); err != nil {
+			if m.Key, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Key"); err != nil {
 				return err
 			}
-			m.Key = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Data"); err != nil {
@@ -1101,12 +1069,9 @@ func (m *TopicMessage) UnmarshalVT(dAtA []byte) (err error) {
 			m.Headers[mapkey] = mapvalue
 			iNdEx = postIndex
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Id"); err != nil {
+			if m.Id, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Id"); err != nil {
 				return err
 			}
-			m.Id = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 5:
 			var v int
 			var varint uint64
@@ -1128,18 +1093,13 @@ func (m *TopicMessage) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 7:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Text"); err != nil {
+			if m.Text, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Text"); err != nil {
 				return err
 			}
-			m.Text = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 8:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Sequence"); err != nil {
+			if m.Sequence, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Sequence"); err != nil {
 				return err
 			}
-			m.Sequence = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1164,17 +1124,13 @@ func (m *PublishResponse) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Duplicates"); err != nil {
+			if m.Duplicates, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Duplicates"); err != nil {
 				return err
 			}
-			m.Duplicates = uint32(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "LastSequence"); err != nil {
+			if m.LastSequence, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "LastSequence"); err != nil {
 				return err
 			}
-			m.LastSequence = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1199,22 +1155,13 @@ func (m *Topic) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Name = stringValue
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Retention"); err != nil {
+			if m.Retention, iNdEx, err = decode.Int[Retention](dAtA, iNdEx, wireType, "Retention"); err != nil {
 				return err
 			}
-			m.Retention = Retention(varint)
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "MaxAge"); err != nil {
@@ -1228,17 +1175,13 @@ func (m *Topic) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Partitions"); err != nil {
+			if m.Partitions, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Partitions"); err != nil {
 				return err
 			}
-			m.Partitions = uint32(varint)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Id"); err != nil {
+			if m.Id, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Id"); err != nil {
 				return err
 			}
-			m.Id = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1334,7 +1277,7 @@ func (m *ListTopicsRequest) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "ListTopicsRequest")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "ListTopicsRequest")
 		if err != nil {
 			return err
 		}
@@ -1397,16 +1340,9 @@ func (m *DeleteTopicRequest) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Topic"); err != nil {
+			if m.Topic, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Topic"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Topic = stringValue
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1424,7 +1360,7 @@ func (m *DeleteTopicResponse) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "DeleteTopicResponse")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "DeleteTopicResponse")
 		if err != nil {
 			return err
 		}
@@ -1454,16 +1390,9 @@ func (m *PublishRequest) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Topic"); err != nil {
+			if m.Topic, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Topic"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Topic = stringValue
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Messages"); err != nil {
@@ -1475,27 +1404,13 @@ func (m *PublishRequest) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "BatchId"); err != nil {
+			if m.BatchId, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "BatchId"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.BatchId = stringValue
-			iNdEx = postIndex
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Producer"); err != nil {
+			if m.Producer, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Producer"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Producer = stringValue
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1520,16 +1435,9 @@ func (m *TopicMessage) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Key"); err != nil {
+			if m.Key, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Key"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Key = stringValue
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Data"); err != nil {
@@ -1622,16 +1530,9 @@ func (m *TopicMessage) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			m.Headers[mapkey] = mapvalue
 			iNdEx = postIndex
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Id"); err != nil {
+			if m.Id, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Id"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Id = stringValue
-			iNdEx = postIndex
 		case 5:
 			var v int
 			var varint uint64
@@ -1653,22 +1554,13 @@ func (m *TopicMessage) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 7:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Text"); err != nil {
+			if m.Text, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Text"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Text = stringValue
-			iNdEx = postIndex
 		case 8:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Sequence"); err != nil {
+			if m.Sequence, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Sequence"); err != nil {
 				return err
 			}
-			m.Sequence = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1693,17 +1585,13 @@ func (m *PublishResponse) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Duplicates"); err != nil {
+			if m.Duplicates, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Duplicates"); err != nil {
 				return err
 			}
-			m.Duplicates = uint32(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "LastSequence"); err != nil {
+			if m.LastSequence, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "LastSequence"); err != nil {
 				return err
 			}
-			m.LastSequence = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err

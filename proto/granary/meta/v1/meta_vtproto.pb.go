@@ -812,11 +812,7 @@ func (m *Replica) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Voter {
 		i--
-		if m.Voter {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x18
 	}
@@ -920,11 +916,7 @@ func (m *RemoveNode) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Drained {
 		i--
-		if m.Drained {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x10
 	}
@@ -963,11 +955,7 @@ func (m *DrainNode) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Force {
 		i--
-		if m.Force {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x18
 	}
@@ -1011,11 +999,7 @@ func (m *CordonNode) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Cordoned {
 		i--
-		if m.Cordoned {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x10
 	}
@@ -1250,11 +1234,7 @@ func (m *Node) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Cordoned {
 		i--
-		if m.Cordoned {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x50
 	}
@@ -1719,11 +1699,7 @@ func (m *ReplicaProgress) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Active {
 		i--
-		if m.Active {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x18
 	}
@@ -2764,12 +2740,9 @@ func (m *Command) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 8:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Why"); err != nil {
+			if m.Why, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Why"); err != nil {
 				return err
 			}
-			m.Why = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 9:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "SplitShard"); err != nil {
@@ -2923,24 +2896,17 @@ func (m *Birth) UnmarshalVT(dAtA []byte) (err error) {
 			m.ClusterId = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
 			iNdEx += 8
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "ClusterName"); err != nil {
+			if m.ClusterName, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "ClusterName"); err != nil {
 				return err
 			}
-			m.ClusterName = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Shards"); err != nil {
+			if m.Shards, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Shards"); err != nil {
 				return err
 			}
-			m.Shards = uint32(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ReplicationFactor"); err != nil {
+			if m.ReplicationFactor, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "ReplicationFactor"); err != nil {
 				return err
 			}
-			m.ReplicationFactor = uint32(varint)
 		case 5:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "First"); err != nil {
@@ -2966,11 +2932,9 @@ func (m *Birth) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "BootstrapVoters"); err != nil {
+			if m.BootstrapVoters, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "BootstrapVoters"); err != nil {
 				return err
 			}
-			m.BootstrapVoters = uint32(varint)
 		case 8:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Splits"); err != nil {
@@ -3005,11 +2969,9 @@ func (m *PastSplit) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Parent"); err != nil {
+			if m.Parent, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Parent"); err != nil {
 				return err
 			}
-			m.Parent = uint64(varint)
 		case 2:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "FirstHash")
@@ -3021,11 +2983,9 @@ func (m *PastSplit) UnmarshalVT(dAtA []byte) (err error) {
 			m.FirstHash = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
 			iNdEx += 8
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Index"); err != nil {
+			if m.Index, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Index"); err != nil {
 				return err
 			}
-			m.Index = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3043,7 +3003,7 @@ func (m *EndBootstrap) UnmarshalVT(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "EndBootstrap")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "EndBootstrap")
 		if err != nil {
 			return err
 		}
@@ -3073,11 +3033,9 @@ func (m *Versions) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Cluster"); err != nil {
+			if m.Cluster, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Cluster"); err != nil {
 				return err
 			}
-			m.Cluster = uint32(varint)
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Kinds"); err != nil {
@@ -3112,18 +3070,13 @@ func (m *KindVersion) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Kind"); err != nil {
+			if m.Kind, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Kind"); err != nil {
 				return err
 			}
-			m.Kind = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Version"); err != nil {
+			if m.Version, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Version"); err != nil {
 				return err
 			}
-			m.Version = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3160,11 +3113,9 @@ func (m *SetVersions) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ExpectedTable"); err != nil {
+			if m.ExpectedTable, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "ExpectedTable"); err != nil {
 				return err
 			}
-			m.ExpectedTable = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3199,54 +3150,33 @@ func (m *NodeInfo) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "PeerAddress"); err != nil {
+			if m.PeerAddress, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "PeerAddress"); err != nil {
 				return err
 			}
-			m.PeerAddress = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "ClientAddress"); err != nil {
+			if m.ClientAddress, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "ClientAddress"); err != nil {
 				return err
 			}
-			m.ClientAddress = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 5:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "GossipAddress"); err != nil {
+			if m.GossipAddress, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "GossipAddress"); err != nil {
 				return err
 			}
-			m.GossipAddress = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 6:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Zone"); err != nil {
+			if m.Zone, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Zone"); err != nil {
 				return err
 			}
-			m.Zone = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 7:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Version"); err != nil {
+			if m.Version, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Version"); err != nil {
 				return err
 			}
-			m.Version = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 8:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Goarch"); err != nil {
+			if m.Goarch, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Goarch"); err != nil {
 				return err
 			}
-			m.Goarch = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3283,11 +3213,9 @@ func (m *RegisterNode) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Replaces"); err != nil {
+			if m.Replaces, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Replaces"); err != nil {
 				return err
 			}
-			m.Replaces = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3312,17 +3240,13 @@ func (m *Boot) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Node"); err != nil {
+			if m.Node, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Node"); err != nil {
 				return err
 			}
-			m.Node = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Epoch"); err != nil {
+			if m.Epoch, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Epoch"); err != nil {
 				return err
 			}
-			m.Epoch = uint64(varint)
 		case 3:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "Nonce")
@@ -3369,17 +3293,13 @@ func (m *Replica) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Node"); err != nil {
+			if m.Node, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Node"); err != nil {
 				return err
 			}
-			m.Node = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Serial"); err != nil {
+			if m.Serial, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Serial"); err != nil {
 				return err
 			}
-			m.Serial = uint64(varint)
 		case 3:
 			var v int
 			var varint uint64
@@ -3412,17 +3332,13 @@ func (m *SetReplicas) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Shard"); err != nil {
+			if m.Shard, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Shard"); err != nil {
 				return err
 			}
-			m.Shard = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ExpectedVersion"); err != nil {
+			if m.ExpectedVersion, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "ExpectedVersion"); err != nil {
 				return err
 			}
-			m.ExpectedVersion = uint64(varint)
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Replicas"); err != nil {
@@ -3434,17 +3350,13 @@ func (m *SetReplicas) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "PreferredLeader"); err != nil {
+			if m.PreferredLeader, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "PreferredLeader"); err != nil {
 				return err
 			}
-			m.PreferredLeader = uint64(varint)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Hold"); err != nil {
+			if m.Hold, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Hold"); err != nil {
 				return err
 			}
-			m.Hold = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3469,11 +3381,9 @@ func (m *RemoveNode) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Node"); err != nil {
+			if m.Node, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Node"); err != nil {
 				return err
 			}
-			m.Node = uint64(varint)
 		case 2:
 			var v int
 			var varint uint64
@@ -3506,17 +3416,13 @@ func (m *DrainNode) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Node"); err != nil {
+			if m.Node, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Node"); err != nil {
 				return err
 			}
-			m.Node = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "To"); err != nil {
+			if m.To, iNdEx, err = decode.Int[Drain](dAtA, iNdEx, wireType, "To"); err != nil {
 				return err
 			}
-			m.To = Drain(varint)
 		case 3:
 			var v int
 			var varint uint64
@@ -3549,11 +3455,9 @@ func (m *CordonNode) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Node"); err != nil {
+			if m.Node, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Node"); err != nil {
 				return err
 			}
-			m.Node = uint64(varint)
 		case 2:
 			var v int
 			var varint uint64
@@ -3616,11 +3520,9 @@ func (m *RecordBackup) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Time"); err != nil {
+			if m.Time, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Time"); err != nil {
 				return err
 			}
-			m.Time = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3645,11 +3547,9 @@ func (m *SplitShard) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Shard"); err != nil {
+			if m.Shard, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Shard"); err != nil {
 				return err
 			}
-			m.Shard = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3674,17 +3574,13 @@ func (m *EndSplit) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Shard"); err != nil {
+			if m.Shard, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Shard"); err != nil {
 				return err
 			}
-			m.Shard = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Index"); err != nil {
+			if m.Index, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Index"); err != nil {
 				return err
 			}
-			m.Index = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3719,29 +3615,21 @@ func (m *Result) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Kind"); err != nil {
+			if m.Kind, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Kind"); err != nil {
 				return err
 			}
-			m.Kind = uint32(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Outcome"); err != nil {
+			if m.Outcome, iNdEx, err = decode.Int[Outcome](dAtA, iNdEx, wireType, "Outcome"); err != nil {
 				return err
 			}
-			m.Outcome = Outcome(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Node"); err != nil {
+			if m.Node, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Node"); err != nil {
 				return err
 			}
-			m.Node = uint64(varint)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Value"); err != nil {
+			if m.Value, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Value"); err != nil {
 				return err
 			}
-			m.Value = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3766,11 +3654,9 @@ func (m *Node) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Id"); err != nil {
+			if m.Id, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Id"); err != nil {
 				return err
 			}
-			m.Id = uint64(varint)
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Info"); err != nil {
@@ -3784,23 +3670,17 @@ func (m *Node) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Status"); err != nil {
+			if m.Status, iNdEx, err = decode.Int[Status](dAtA, iNdEx, wireType, "Status"); err != nil {
 				return err
 			}
-			m.Status = Status(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ReplacedBy"); err != nil {
+			if m.ReplacedBy, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "ReplacedBy"); err != nil {
 				return err
 			}
-			m.ReplacedBy = uint64(varint)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Epoch"); err != nil {
+			if m.Epoch, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Epoch"); err != nil {
 				return err
 			}
-			m.Epoch = uint64(varint)
 		case 6:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "Nonce")
@@ -3812,23 +3692,17 @@ func (m *Node) UnmarshalVT(dAtA []byte) (err error) {
 			m.Nonce = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
 			iNdEx += 8
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Joined"); err != nil {
+			if m.Joined, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Joined"); err != nil {
 				return err
 			}
-			m.Joined = int64(varint)
 		case 8:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Left"); err != nil {
+			if m.Left, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Left"); err != nil {
 				return err
 			}
-			m.Left = int64(varint)
 		case 9:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Drain"); err != nil {
+			if m.Drain, iNdEx, err = decode.Int[Drain](dAtA, iNdEx, wireType, "Drain"); err != nil {
 				return err
 			}
-			m.Drain = Drain(varint)
 		case 10:
 			var v int
 			var varint uint64
@@ -3861,11 +3735,9 @@ func (m *Shard) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Id"); err != nil {
+			if m.Id, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Id"); err != nil {
 				return err
 			}
-			m.Id = uint64(varint)
 		case 2:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "FirstHash")
@@ -3877,17 +3749,13 @@ func (m *Shard) UnmarshalVT(dAtA []byte) (err error) {
 			m.FirstHash = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
 			iNdEx += 8
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Lineage"); err != nil {
+			if m.Lineage, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Lineage"); err != nil {
 				return err
 			}
-			m.Lineage = uint64(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Version"); err != nil {
+			if m.Version, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Version"); err != nil {
 				return err
 			}
-			m.Version = uint64(varint)
 		case 5:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Replicas"); err != nil {
@@ -3899,29 +3767,21 @@ func (m *Shard) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "PreferredLeader"); err != nil {
+			if m.PreferredLeader, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "PreferredLeader"); err != nil {
 				return err
 			}
-			m.PreferredLeader = uint64(varint)
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "NextSerial"); err != nil {
+			if m.NextSerial, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "NextSerial"); err != nil {
 				return err
 			}
-			m.NextSerial = uint64(varint)
 		case 8:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "HeldUntil"); err != nil {
+			if m.HeldUntil, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "HeldUntil"); err != nil {
 				return err
 			}
-			m.HeldUntil = int64(varint)
 		case 9:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Gives"); err != nil {
+			if m.Gives, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Gives"); err != nil {
 				return err
 			}
-			m.Gives = uint64(varint)
 		case 10:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "GivesFrom")
@@ -3933,23 +3793,17 @@ func (m *Shard) UnmarshalVT(dAtA []byte) (err error) {
 			m.GivesFrom = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
 			iNdEx += 8
 		case 11:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Parent"); err != nil {
+			if m.Parent, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Parent"); err != nil {
 				return err
 			}
-			m.Parent = uint64(varint)
 		case 12:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "SplitIndex"); err != nil {
+			if m.SplitIndex, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "SplitIndex"); err != nil {
 				return err
 			}
-			m.SplitIndex = uint64(varint)
 		case 13:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "SplitSerial"); err != nil {
+			if m.SplitSerial, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "SplitSerial"); err != nil {
 				return err
 			}
-			m.SplitSerial = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3974,24 +3828,17 @@ func (m *Change) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Time"); err != nil {
+			if m.Time, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Time"); err != nil {
 				return err
 			}
-			m.Time = int64(varint)
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Why"); err != nil {
+			if m.Why, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Why"); err != nil {
 				return err
 			}
-			m.Why = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Shard"); err != nil {
+			if m.Shard, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Shard"); err != nil {
 				return err
 			}
-			m.Shard = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -4016,17 +3863,13 @@ func (m *State) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Index"); err != nil {
+			if m.Index, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Index"); err != nil {
 				return err
 			}
-			m.Index = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Term"); err != nil {
+			if m.Term, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Term"); err != nil {
 				return err
 			}
-			m.Term = uint64(varint)
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "ConfState"); err != nil {
@@ -4038,17 +3881,13 @@ func (m *State) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Time"); err != nil {
+			if m.Time, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Time"); err != nil {
 				return err
 			}
-			m.Time = int64(varint)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Version"); err != nil {
+			if m.Version, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Version"); err != nil {
 				return err
 			}
-			m.Version = uint64(varint)
 		case 6:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "ClusterId")
@@ -4060,25 +3899,17 @@ func (m *State) UnmarshalVT(dAtA []byte) (err error) {
 			m.ClusterId = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
 			iNdEx += 8
 		case 7:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "ClusterName"); err != nil {
+			if m.ClusterName, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "ClusterName"); err != nil {
 				return err
 			}
-			m.ClusterName = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 8:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ReplicationFactor"); err != nil {
+			if m.ReplicationFactor, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "ReplicationFactor"); err != nil {
 				return err
 			}
-			m.ReplicationFactor = uint32(varint)
 		case 9:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Goarch"); err != nil {
+			if m.Goarch, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Goarch"); err != nil {
 				return err
 			}
-			m.Goarch = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 10:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Nodes"); err != nil {
@@ -4132,11 +3963,9 @@ func (m *State) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 15:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "BootstrapVoters"); err != nil {
+			if m.BootstrapVoters, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "BootstrapVoters"); err != nil {
 				return err
 			}
-			m.BootstrapVoters = uint32(varint)
 		case 16:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "LeaderZones"); err != nil {
@@ -4145,11 +3974,9 @@ func (m *State) UnmarshalVT(dAtA []byte) (err error) {
 			m.LeaderZones = append(m.LeaderZones, string(dAtA[iNdEx:postIndex]))
 			iNdEx = postIndex
 		case 17:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "LastBackup"); err != nil {
+			if m.LastBackup, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "LastBackup"); err != nil {
 				return err
 			}
-			m.LastBackup = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -4174,23 +4001,17 @@ func (m *GroupReport) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Shard"); err != nil {
+			if m.Shard, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Shard"); err != nil {
 				return err
 			}
-			m.Shard = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Leader"); err != nil {
+			if m.Leader, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Leader"); err != nil {
 				return err
 			}
-			m.Leader = uint64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Term"); err != nil {
+			if m.Term, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Term"); err != nil {
 				return err
 			}
-			m.Term = uint64(varint)
 		case 4:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "ConfState"); err != nil {
@@ -4202,17 +4023,13 @@ func (m *GroupReport) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Applied"); err != nil {
+			if m.Applied, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Applied"); err != nil {
 				return err
 			}
-			m.Applied = uint64(varint)
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Last"); err != nil {
+			if m.Last, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Last"); err != nil {
 				return err
 			}
-			m.Last = uint64(varint)
 		case 7:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Progress"); err != nil {
@@ -4247,17 +4064,13 @@ func (m *ReplicaProgress) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Replica"); err != nil {
+			if m.Replica, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Replica"); err != nil {
 				return err
 			}
-			m.Replica = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Match"); err != nil {
+			if m.Match, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Match"); err != nil {
 				return err
 			}
-			m.Match = uint64(varint)
 		case 3:
 			var v int
 			var varint uint64
@@ -4290,11 +4103,9 @@ func (m *NodeReport) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Node"); err != nil {
+			if m.Node, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Node"); err != nil {
 				return err
 			}
-			m.Node = uint64(varint)
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Groups"); err != nil {

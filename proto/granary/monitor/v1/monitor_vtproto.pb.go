@@ -94,11 +94,7 @@ func (m *Configure) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.PageHinkleyIncreaseOnly {
 		i--
-		if m.PageHinkleyIncreaseOnly {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x20
 	}
@@ -1007,11 +1003,9 @@ func (m *Configure) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.PageHinkleyIncreaseOnly = bool(v != 0)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "PsiPeriod"); err != nil {
+			if m.PsiPeriod, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "PsiPeriod"); err != nil {
 				return err
 			}
-			m.PsiPeriod = uint32(varint)
 		case 6:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "PsiThreshold")
@@ -1047,17 +1041,13 @@ func (m *Drift) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Detector"); err != nil {
+			if m.Detector, iNdEx, err = decode.Int[Detector](dAtA, iNdEx, wireType, "Detector"); err != nil {
 				return err
 			}
-			m.Detector = Detector(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Index"); err != nil {
+			if m.Index, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Index"); err != nil {
 				return err
 			}
-			m.Index = uint64(varint)
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Time"); err != nil {
@@ -1109,7 +1099,7 @@ func (m *Status) UnmarshalVT(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "Status")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "Status")
 		if err != nil {
 			return err
 		}
@@ -1139,17 +1129,13 @@ func (m *Report) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Count"); err != nil {
+			if m.Count, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Count"); err != nil {
 				return err
 			}
-			m.Count = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "WindowCount"); err != nil {
+			if m.WindowCount, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "WindowCount"); err != nil {
 				return err
 			}
-			m.WindowCount = uint64(varint)
 		case 3:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "Mean")
@@ -1184,11 +1170,9 @@ func (m *Report) UnmarshalVT(dAtA []byte) (err error) {
 			iNdEx += 8
 			m.Psi = float64(math.Float64frombits(v))
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "DriftCount"); err != nil {
+			if m.DriftCount, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "DriftCount"); err != nil {
 				return err
 			}
-			m.DriftCount = uint64(varint)
 		case 7:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Recent"); err != nil {
@@ -1235,11 +1219,9 @@ func (m *Monitor) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Count"); err != nil {
+			if m.Count, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Count"); err != nil {
 				return err
 			}
-			m.Count = uint64(varint)
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Adwin"); err != nil {
@@ -1277,11 +1259,9 @@ func (m *Monitor) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "DriftCount"); err != nil {
+			if m.DriftCount, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "DriftCount"); err != nil {
 				return err
 			}
-			m.DriftCount = uint64(varint)
 		case 7:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Recent"); err != nil {
@@ -1326,11 +1306,9 @@ func (m *Monitor) UnmarshalVT(dAtA []byte) (err error) {
 				return decode.WrongType(wireType, "First")
 			}
 		case 9:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Outliers"); err != nil {
+			if m.Outliers, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Outliers"); err != nil {
 				return err
 			}
-			m.Outliers = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1355,11 +1333,9 @@ func (m *Summary) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Count"); err != nil {
+			if m.Count, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Count"); err != nil {
 				return err
 			}
-			m.Count = uint64(varint)
 		case 2:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "Mean")
@@ -1405,17 +1381,13 @@ func (m *Summary) UnmarshalVT(dAtA []byte) (err error) {
 			iNdEx += 8
 			m.Max = float64(math.Float64frombits(v))
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ClippedHigh"); err != nil {
+			if m.ClippedHigh, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "ClippedHigh"); err != nil {
 				return err
 			}
-			m.ClippedHigh = uint64(varint)
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ClippedLow"); err != nil {
+			if m.ClippedLow, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "ClippedLow"); err != nil {
 				return err
 			}
-			m.ClippedLow = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1485,11 +1457,9 @@ func (m *PageHinkley) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Count"); err != nil {
+			if m.Count, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Count"); err != nil {
 				return err
 			}
-			m.Count = uint64(varint)
 		case 2:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "Mean")
@@ -1687,11 +1657,9 @@ func (m *Psi) UnmarshalVT(dAtA []byte) (err error) {
 				return decode.WrongType(wireType, "Current")
 			}
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Count"); err != nil {
+			if m.Count, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Count"); err != nil {
 				return err
 			}
-			m.Count = uint32(varint)
 		case 6:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "Last")

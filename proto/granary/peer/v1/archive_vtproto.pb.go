@@ -195,21 +195,13 @@ func (m *ArchiveResponse) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Corrupt {
 		i--
-		if m.Corrupt {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x20
 	}
 	if m.NotFound {
 		i--
-		if m.NotFound {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x18
 	}
@@ -834,11 +826,9 @@ func (m *Abandonment) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Shard"); err != nil {
+			if m.Shard, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Shard"); err != nil {
 				return err
 			}
-			m.Shard = uint64(varint)
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Request"); err != nil {
@@ -925,12 +915,9 @@ func (m *ArchiveResponse) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 6:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "NotLost"); err != nil {
+			if m.NotLost, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "NotLost"); err != nil {
 				return err
 			}
-			m.NotLost = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -955,18 +942,13 @@ func (m *SegmentObject) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Size"); err != nil {
+			if m.Size, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Size"); err != nil {
 				return err
 			}
-			m.Size = int64(varint)
 		case 3:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "Checksum")
@@ -1001,24 +983,17 @@ func (m *SegmentRange) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Offset"); err != nil {
+			if m.Offset, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Offset"); err != nil {
 				return err
 			}
-			m.Offset = int64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Length"); err != nil {
+			if m.Length, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Length"); err != nil {
 				return err
 			}
-			m.Length = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1050,11 +1025,9 @@ func (m *InventoryQuery) UnmarshalVT(dAtA []byte) (err error) {
 			m.Names = append(m.Names, string(dAtA[iNdEx:postIndex]))
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Compaction"); err != nil {
+			if m.Compaction, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Compaction"); err != nil {
 				return err
 			}
-			m.Compaction = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1101,17 +1074,13 @@ func (m *Inventory) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Compaction"); err != nil {
+			if m.Compaction, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Compaction"); err != nil {
 				return err
 			}
-			m.Compaction = uint64(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Compacted"); err != nil {
+			if m.Compacted, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Compacted"); err != nil {
 				return err
 			}
-			m.Compacted = uint64(varint)
 		case 5:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Held"); err != nil {
@@ -1155,17 +1124,13 @@ func (m *ReplicaInventory) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Version"); err != nil {
+			if m.Version, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Version"); err != nil {
 				return err
 			}
-			m.Version = uint64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Child"); err != nil {
+			if m.Child, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Child"); err != nil {
 				return err
 			}
-			m.Child = uint64(varint)
 		case 4:
 			if wireType == 0 {
 				var v uint64
@@ -1211,11 +1176,9 @@ func (m *ReplicaInventory) UnmarshalVT(dAtA []byte) (err error) {
 			m.Listed = append(m.Listed, string(dAtA[iNdEx:postIndex]))
 			iNdEx = postIndex
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Compacted"); err != nil {
+			if m.Compacted, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Compacted"); err != nil {
 				return err
 			}
-			m.Compacted = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err

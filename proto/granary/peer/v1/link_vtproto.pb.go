@@ -64,21 +64,13 @@ func (m *LinkProbe) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Retransmitting {
 		i--
-		if m.Retransmitting {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x18
 	}
 	if m.Echo {
 		i--
-		if m.Echo {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x10
 	}
@@ -117,11 +109,7 @@ func (m *LinkReport) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Overloaded {
 		i--
-		if m.Overloaded {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x40
 	}
@@ -147,21 +135,13 @@ func (m *LinkReport) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Unfit {
 		i--
-		if m.Unfit {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x30
 	}
 	if m.Busy {
 		i--
-		if m.Busy {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x28
 	}
@@ -222,11 +202,7 @@ func (m *BadLink) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Lossy {
 		i--
-		if m.Lossy {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x10
 	}
@@ -336,11 +312,9 @@ func (m *LinkProbe) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Seq"); err != nil {
+			if m.Seq, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Seq"); err != nil {
 				return err
 			}
-			m.Seq = uint64(varint)
 		case 2:
 			var v int
 			var varint uint64
@@ -401,23 +375,17 @@ func (m *LinkReport) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Node"); err != nil {
+			if m.Node, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Node"); err != nil {
 				return err
 			}
-			m.Node = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Epoch"); err != nil {
+			if m.Epoch, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Epoch"); err != nil {
 				return err
 			}
-			m.Epoch = uint64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Seq"); err != nil {
+			if m.Seq, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Seq"); err != nil {
 				return err
 			}
-			m.Seq = uint64(varint)
 		case 4:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Bad"); err != nil {
@@ -513,11 +481,9 @@ func (m *BadLink) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Node"); err != nil {
+			if m.Node, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Node"); err != nil {
 				return err
 			}
-			m.Node = uint64(varint)
 		case 2:
 			var v int
 			var varint uint64

@@ -12,7 +12,6 @@ import (
 	protohelpers "github.com/planetscale/vtprotobuf/protohelpers"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	io "io"
-	unsafe "unsafe"
 )
 
 const (
@@ -402,11 +401,7 @@ func (m *LinkResponse) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.AcceptsFragments {
 		i--
-		if m.AcceptsFragments {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x10
 	}
@@ -478,11 +473,7 @@ func (m *PingResponse) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Outvoted {
 		i--
-		if m.Outvoted {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x10
 	}
@@ -1610,11 +1601,7 @@ func (m *AgreementAnswer) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Late {
 		i--
-		if m.Late {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x18
 	}
@@ -1832,21 +1819,13 @@ func (m *ReplicaReport) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Active {
 		i--
-		if m.Active {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x20
 	}
 	if m.Learner {
 		i--
-		if m.Learner {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x18
 	}
@@ -2134,11 +2113,7 @@ func (m *ReadyResponse) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Ready {
 		i--
-		if m.Ready {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x8
 	}
@@ -3088,36 +3063,25 @@ func (m *Hello) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Protocol"); err != nil {
+			if m.Protocol, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Protocol"); err != nil {
 				return err
 			}
-			m.Protocol = uint32(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ClusterId"); err != nil {
+			if m.ClusterId, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "ClusterId"); err != nil {
 				return err
 			}
-			m.ClusterId = uint64(varint)
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "ClusterName"); err != nil {
+			if m.ClusterName, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "ClusterName"); err != nil {
 				return err
 			}
-			m.ClusterName = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Node"); err != nil {
+			if m.Node, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Node"); err != nil {
 				return err
 			}
-			m.Node = uint64(varint)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Epoch"); err != nil {
+			if m.Epoch, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Epoch"); err != nil {
 				return err
 			}
-			m.Epoch = uint64(varint)
 		case 6:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "Nonce")
@@ -3129,19 +3093,13 @@ func (m *Hello) UnmarshalVT(dAtA []byte) (err error) {
 			m.Nonce = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
 			iNdEx += 8
 		case 7:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Goarch"); err != nil {
+			if m.Goarch, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Goarch"); err != nil {
 				return err
 			}
-			m.Goarch = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 8:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Version"); err != nil {
+			if m.Version, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Version"); err != nil {
 				return err
 			}
-			m.Version = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3251,11 +3209,9 @@ func (m *RaftMessage) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Shard"); err != nil {
+			if m.Shard, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Shard"); err != nil {
 				return err
 			}
-			m.Shard = uint64(varint)
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Message"); err != nil {
@@ -3290,17 +3246,13 @@ func (m *Input) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Shard"); err != nil {
+			if m.Shard, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Shard"); err != nil {
 				return err
 			}
-			m.Shard = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Kind"); err != nil {
+			if m.Kind, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Kind"); err != nil {
 				return err
 			}
-			m.Kind = uint32(varint)
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Data"); err != nil {
@@ -3312,11 +3264,9 @@ func (m *Input) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "More"); err != nil {
+			if m.More, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "More"); err != nil {
 				return err
 			}
-			m.More = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3341,11 +3291,9 @@ func (m *Request) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Id"); err != nil {
+			if m.Id, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Id"); err != nil {
 				return err
 			}
-			m.Id = uint64(varint)
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Data"); err != nil {
@@ -3357,11 +3305,9 @@ func (m *Request) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "More"); err != nil {
+			if m.More, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "More"); err != nil {
 				return err
 			}
-			m.More = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3386,11 +3332,9 @@ func (m *Answer) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Id"); err != nil {
+			if m.Id, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Id"); err != nil {
 				return err
 			}
-			m.Id = uint64(varint)
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Data"); err != nil {
@@ -3402,11 +3346,9 @@ func (m *Answer) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "More"); err != nil {
+			if m.More, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "More"); err != nil {
 				return err
 			}
-			m.More = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3467,7 +3409,7 @@ func (m *PingRequest) UnmarshalVT(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "PingRequest")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "PingRequest")
 		if err != nil {
 			return err
 		}
@@ -3497,11 +3439,9 @@ func (m *PingResponse) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "UnixNanos"); err != nil {
+			if m.UnixNanos, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "UnixNanos"); err != nil {
 				return err
 			}
-			m.UnixNanos = int64(varint)
 		case 2:
 			var v int
 			var varint uint64
@@ -3620,41 +3560,29 @@ func (m *ImageHeader) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "To"); err != nil {
+			if m.To, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "To"); err != nil {
 				return err
 			}
-			m.To = uint64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Shard"); err != nil {
+			if m.Shard, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Shard"); err != nil {
 				return err
 			}
-			m.Shard = uint64(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Replica"); err != nil {
+			if m.Replica, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Replica"); err != nil {
 				return err
 			}
-			m.Replica = uint64(varint)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Index"); err != nil {
+			if m.Index, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Index"); err != nil {
 				return err
 			}
-			m.Index = uint64(varint)
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Term"); err != nil {
+			if m.Term, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Term"); err != nil {
 				return err
 			}
-			m.Term = uint64(varint)
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "EstimatedBytes"); err != nil {
+			if m.EstimatedBytes, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "EstimatedBytes"); err != nil {
 				return err
 			}
-			m.EstimatedBytes = uint64(varint)
 		case 8:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Meta"); err != nil {
@@ -3732,11 +3660,9 @@ func (m *ImageEnd) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Bytes"); err != nil {
+			if m.Bytes, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Bytes"); err != nil {
 				return err
 			}
-			m.Bytes = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3754,7 +3680,7 @@ func (m *ImageResponse) UnmarshalVT(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "ImageResponse")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "ImageResponse")
 		if err != nil {
 			return err
 		}
@@ -3876,11 +3802,9 @@ func (m *VoteRequest) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Expect"); err != nil {
+			if m.Expect, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Expect"); err != nil {
 				return err
 			}
-			m.Expect = uint32(varint)
 		case 5:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Withdrawn"); err != nil {
@@ -3945,12 +3869,9 @@ func (m *VoteResponse) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Why"); err != nil {
+			if m.Why, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Why"); err != nil {
 				return err
 			}
-			m.Why = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3975,40 +3896,25 @@ func (m *Place) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "PeerAddress"); err != nil {
+			if m.PeerAddress, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "PeerAddress"); err != nil {
 				return err
 			}
-			m.PeerAddress = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "GossipAddress"); err != nil {
+			if m.GossipAddress, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "GossipAddress"); err != nil {
 				return err
 			}
-			m.GossipAddress = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "ClientAddress"); err != nil {
+			if m.ClientAddress, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "ClientAddress"); err != nil {
 				return err
 			}
-			m.ClientAddress = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 5:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Zone"); err != nil {
+			if m.Zone, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Zone"); err != nil {
 				return err
 			}
-			m.Zone = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -4067,11 +3973,9 @@ func (m *JoinRequest) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ClusterVersion"); err != nil {
+			if m.ClusterVersion, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "ClusterVersion"); err != nil {
 				return err
 			}
-			m.ClusterVersion = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -4096,23 +4000,17 @@ func (m *JoinResponse) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ClusterId"); err != nil {
+			if m.ClusterId, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "ClusterId"); err != nil {
 				return err
 			}
-			m.ClusterId = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Node"); err != nil {
+			if m.Node, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Node"); err != nil {
 				return err
 			}
-			m.Node = uint64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Shards"); err != nil {
+			if m.Shards, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Shards"); err != nil {
 				return err
 			}
-			m.Shards = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -4187,7 +4085,7 @@ func (m *BootResponse) UnmarshalVT(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "BootResponse")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "BootResponse")
 		if err != nil {
 			return err
 		}
@@ -4262,11 +4160,9 @@ func (m *ProposeResponse) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Index"); err != nil {
+			if m.Index, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Index"); err != nil {
 				return err
 			}
-			m.Index = uint64(varint)
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Result"); err != nil {
@@ -4333,12 +4229,9 @@ func (m *ReportRequest) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Ails"); err != nil {
+			if m.Ails, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Ails"); err != nil {
 				return err
 			}
-			m.Ails = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 5:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Load"); err != nil {
@@ -4399,18 +4292,13 @@ func (m *NodeReport) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Node"); err != nil {
+			if m.Node, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Node"); err != nil {
 				return err
 			}
-			m.Node = uint64(varint)
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Ails"); err != nil {
+			if m.Ails, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Ails"); err != nil {
 				return err
 			}
-			m.Ails = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Load"); err != nil {
@@ -4459,24 +4347,17 @@ func (m *QuarantinedReplica) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Shard"); err != nil {
+			if m.Shard, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Shard"); err != nil {
 				return err
 			}
-			m.Shard = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Replica"); err != nil {
+			if m.Replica, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Replica"); err != nil {
 				return err
 			}
-			m.Replica = uint64(varint)
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Reason"); err != nil {
+			if m.Reason, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Reason"); err != nil {
 				return err
 			}
-			m.Reason = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -4501,23 +4382,17 @@ func (m *AgreementQuestion) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "From"); err != nil {
+			if m.From, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "From"); err != nil {
 				return err
 			}
-			m.From = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Index"); err != nil {
+			if m.Index, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Index"); err != nil {
 				return err
 			}
-			m.Index = uint64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "LogFrom"); err != nil {
+			if m.LogFrom, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "LogFrom"); err != nil {
 				return err
 			}
-			m.LogFrom = uint64(varint)
 		case 4:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "KeysFrom"); err != nil {
@@ -4552,17 +4427,13 @@ func (m *AgreementAnswer) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Replica"); err != nil {
+			if m.Replica, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Replica"); err != nil {
 				return err
 			}
-			m.Replica = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Index"); err != nil {
+			if m.Index, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Index"); err != nil {
 				return err
 			}
-			m.Index = uint64(varint)
 		case 3:
 			var v int
 			var varint uint64
@@ -4592,11 +4463,9 @@ func (m *AgreementAnswer) UnmarshalVT(dAtA []byte) (err error) {
 			m.LogDigest = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
 			iNdEx += 8
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "LogNext"); err != nil {
+			if m.LogNext, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "LogNext"); err != nil {
 				return err
 			}
-			m.LogNext = uint64(varint)
 		case 7:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "KeysDigest")
@@ -4618,12 +4487,9 @@ func (m *AgreementAnswer) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 9:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Damage"); err != nil {
+			if m.Damage, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Damage"); err != nil {
 				return err
 			}
-			m.Damage = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -4648,30 +4514,21 @@ func (m *AgreementVerdict) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "From"); err != nil {
+			if m.From, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "From"); err != nil {
 				return err
 			}
-			m.From = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Replica"); err != nil {
+			if m.Replica, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Replica"); err != nil {
 				return err
 			}
-			m.Replica = uint64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Index"); err != nil {
+			if m.Index, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Index"); err != nil {
 				return err
 			}
-			m.Index = uint64(varint)
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "What"); err != nil {
+			if m.What, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "What"); err != nil {
 				return err
 			}
-			m.What = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -4696,23 +4553,17 @@ func (m *ShardReport) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Shard"); err != nil {
+			if m.Shard, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Shard"); err != nil {
 				return err
 			}
-			m.Shard = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Leader"); err != nil {
+			if m.Leader, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Leader"); err != nil {
 				return err
 			}
-			m.Leader = uint64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Term"); err != nil {
+			if m.Term, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Term"); err != nil {
 				return err
 			}
-			m.Term = uint64(varint)
 		case 4:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Conf"); err != nil {
@@ -4724,23 +4575,17 @@ func (m *ShardReport) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "WishVersion"); err != nil {
+			if m.WishVersion, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "WishVersion"); err != nil {
 				return err
 			}
-			m.WishVersion = uint64(varint)
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Applied"); err != nil {
+			if m.Applied, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Applied"); err != nil {
 				return err
 			}
-			m.Applied = uint64(varint)
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Last"); err != nil {
+			if m.Last, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Last"); err != nil {
 				return err
 			}
-			m.Last = uint64(varint)
 		case 8:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Replicas"); err != nil {
@@ -4752,11 +4597,9 @@ func (m *ShardReport) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 9:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Age"); err != nil {
+			if m.Age, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Age"); err != nil {
 				return err
 			}
-			m.Age = uint64(varint)
 		case 10:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Load"); err != nil {
@@ -4770,30 +4613,21 @@ func (m *ShardReport) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 11:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "DiskBytes"); err != nil {
+			if m.DiskBytes, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "DiskBytes"); err != nil {
 				return err
 			}
-			m.DiskBytes = uint64(varint)
 		case 12:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "TakenIn"); err != nil {
+			if m.TakenIn, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "TakenIn"); err != nil {
 				return err
 			}
-			m.TakenIn = uint64(varint)
 		case 13:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Hottest"); err != nil {
+			if m.Hottest, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Hottest"); err != nil {
 				return err
 			}
-			m.Hottest = uint32(varint)
 		case 14:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Unavailable"); err != nil {
+			if m.Unavailable, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Unavailable"); err != nil {
 				return err
 			}
-			m.Unavailable = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -4818,17 +4652,13 @@ func (m *ReplicaReport) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Replica"); err != nil {
+			if m.Replica, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Replica"); err != nil {
 				return err
 			}
-			m.Replica = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Match"); err != nil {
+			if m.Match, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Match"); err != nil {
 				return err
 			}
-			m.Match = uint64(varint)
 		case 3:
 			var v int
 			var varint uint64
@@ -4846,17 +4676,13 @@ func (m *ReplicaReport) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Active = bool(v != 0)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ImageBytes"); err != nil {
+			if m.ImageBytes, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "ImageBytes"); err != nil {
 				return err
 			}
-			m.ImageBytes = uint64(varint)
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ImageTotal"); err != nil {
+			if m.ImageTotal, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "ImageTotal"); err != nil {
 				return err
 			}
-			m.ImageTotal = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -4936,11 +4762,9 @@ func (m *HeatRequest) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Limit"); err != nil {
+			if m.Limit, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Limit"); err != nil {
 				return err
 			}
-			m.Limit = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -5010,17 +4834,13 @@ func (m *ReadyRequest) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Shard"); err != nil {
+			if m.Shard, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Shard"); err != nil {
 				return err
 			}
-			m.Shard = uint64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Applied"); err != nil {
+			if m.Applied, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Applied"); err != nil {
 				return err
 			}
-			m.Applied = uint64(varint)
 		case 4:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "States"); err != nil {
@@ -5106,12 +4926,9 @@ func (m *ReadyResponse) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Ready = bool(v != 0)
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Ails"); err != nil {
+			if m.Ails, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Ails"); err != nil {
 				return err
 			}
-			m.Ails = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -5136,40 +4953,25 @@ func (m *Hello) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Protocol"); err != nil {
+			if m.Protocol, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Protocol"); err != nil {
 				return err
 			}
-			m.Protocol = uint32(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ClusterId"); err != nil {
+			if m.ClusterId, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "ClusterId"); err != nil {
 				return err
 			}
-			m.ClusterId = uint64(varint)
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "ClusterName"); err != nil {
+			if m.ClusterName, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "ClusterName"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.ClusterName = stringValue
-			iNdEx = postIndex
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Node"); err != nil {
+			if m.Node, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Node"); err != nil {
 				return err
 			}
-			m.Node = uint64(varint)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Epoch"); err != nil {
+			if m.Epoch, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Epoch"); err != nil {
 				return err
 			}
-			m.Epoch = uint64(varint)
 		case 6:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "Nonce")
@@ -5181,27 +4983,13 @@ func (m *Hello) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			m.Nonce = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
 			iNdEx += 8
 		case 7:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Goarch"); err != nil {
+			if m.Goarch, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Goarch"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Goarch = stringValue
-			iNdEx = postIndex
 		case 8:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Version"); err != nil {
+			if m.Version, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Version"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Version = stringValue
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -5311,11 +5099,9 @@ func (m *RaftMessage) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Shard"); err != nil {
+			if m.Shard, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Shard"); err != nil {
 				return err
 			}
-			m.Shard = uint64(varint)
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Message"); err != nil {
@@ -5347,17 +5133,13 @@ func (m *Input) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Shard"); err != nil {
+			if m.Shard, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Shard"); err != nil {
 				return err
 			}
-			m.Shard = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Kind"); err != nil {
+			if m.Kind, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Kind"); err != nil {
 				return err
 			}
-			m.Kind = uint32(varint)
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Data"); err != nil {
@@ -5366,11 +5148,9 @@ func (m *Input) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			m.Data = dAtA[iNdEx:postIndex]
 			iNdEx = postIndex
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "More"); err != nil {
+			if m.More, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "More"); err != nil {
 				return err
 			}
-			m.More = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -5395,11 +5175,9 @@ func (m *Request) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Id"); err != nil {
+			if m.Id, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Id"); err != nil {
 				return err
 			}
-			m.Id = uint64(varint)
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Data"); err != nil {
@@ -5408,11 +5186,9 @@ func (m *Request) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			m.Data = dAtA[iNdEx:postIndex]
 			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "More"); err != nil {
+			if m.More, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "More"); err != nil {
 				return err
 			}
-			m.More = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -5437,11 +5213,9 @@ func (m *Answer) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Id"); err != nil {
+			if m.Id, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Id"); err != nil {
 				return err
 			}
-			m.Id = uint64(varint)
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Data"); err != nil {
@@ -5450,11 +5224,9 @@ func (m *Answer) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			m.Data = dAtA[iNdEx:postIndex]
 			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "More"); err != nil {
+			if m.More, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "More"); err != nil {
 				return err
 			}
-			m.More = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -5515,7 +5287,7 @@ func (m *PingRequest) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "PingRequest")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "PingRequest")
 		if err != nil {
 			return err
 		}
@@ -5545,11 +5317,9 @@ func (m *PingResponse) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "UnixNanos"); err != nil {
+			if m.UnixNanos, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "UnixNanos"); err != nil {
 				return err
 			}
-			m.UnixNanos = int64(varint)
 		case 2:
 			var v int
 			var varint uint64
@@ -5668,41 +5438,29 @@ func (m *ImageHeader) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "To"); err != nil {
+			if m.To, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "To"); err != nil {
 				return err
 			}
-			m.To = uint64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Shard"); err != nil {
+			if m.Shard, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Shard"); err != nil {
 				return err
 			}
-			m.Shard = uint64(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Replica"); err != nil {
+			if m.Replica, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Replica"); err != nil {
 				return err
 			}
-			m.Replica = uint64(varint)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Index"); err != nil {
+			if m.Index, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Index"); err != nil {
 				return err
 			}
-			m.Index = uint64(varint)
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Term"); err != nil {
+			if m.Term, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Term"); err != nil {
 				return err
 			}
-			m.Term = uint64(varint)
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "EstimatedBytes"); err != nil {
+			if m.EstimatedBytes, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "EstimatedBytes"); err != nil {
 				return err
 			}
-			m.EstimatedBytes = uint64(varint)
 		case 8:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Meta"); err != nil {
@@ -5774,11 +5532,9 @@ func (m *ImageEnd) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Bytes"); err != nil {
+			if m.Bytes, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Bytes"); err != nil {
 				return err
 			}
-			m.Bytes = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -5796,7 +5552,7 @@ func (m *ImageResponse) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "ImageResponse")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "ImageResponse")
 		if err != nil {
 			return err
 		}
@@ -5915,11 +5671,9 @@ func (m *VoteRequest) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			m.Store = dAtA[iNdEx:postIndex]
 			iNdEx = postIndex
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Expect"); err != nil {
+			if m.Expect, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Expect"); err != nil {
 				return err
 			}
-			m.Expect = uint32(varint)
 		case 5:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Withdrawn"); err != nil {
@@ -5977,16 +5731,9 @@ func (m *VoteResponse) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Why"); err != nil {
+			if m.Why, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Why"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Why = stringValue
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -6011,60 +5758,25 @@ func (m *Place) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Name = stringValue
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "PeerAddress"); err != nil {
+			if m.PeerAddress, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "PeerAddress"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.PeerAddress = stringValue
-			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "GossipAddress"); err != nil {
+			if m.GossipAddress, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "GossipAddress"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.GossipAddress = stringValue
-			iNdEx = postIndex
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "ClientAddress"); err != nil {
+			if m.ClientAddress, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "ClientAddress"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.ClientAddress = stringValue
-			iNdEx = postIndex
 		case 5:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Zone"); err != nil {
+			if m.Zone, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Zone"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Zone = stringValue
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -6120,11 +5832,9 @@ func (m *JoinRequest) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ClusterVersion"); err != nil {
+			if m.ClusterVersion, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "ClusterVersion"); err != nil {
 				return err
 			}
-			m.ClusterVersion = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -6149,23 +5859,17 @@ func (m *JoinResponse) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ClusterId"); err != nil {
+			if m.ClusterId, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "ClusterId"); err != nil {
 				return err
 			}
-			m.ClusterId = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Node"); err != nil {
+			if m.Node, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Node"); err != nil {
 				return err
 			}
-			m.Node = uint64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Shards"); err != nil {
+			if m.Shards, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Shards"); err != nil {
 				return err
 			}
-			m.Shards = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -6237,7 +5941,7 @@ func (m *BootResponse) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "BootResponse")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "BootResponse")
 		if err != nil {
 			return err
 		}
@@ -6309,11 +6013,9 @@ func (m *ProposeResponse) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Index"); err != nil {
+			if m.Index, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Index"); err != nil {
 				return err
 			}
-			m.Index = uint64(varint)
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Result"); err != nil {
@@ -6377,16 +6079,9 @@ func (m *ReportRequest) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Ails"); err != nil {
+			if m.Ails, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Ails"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Ails = stringValue
-			iNdEx = postIndex
 		case 5:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Load"); err != nil {
@@ -6447,22 +6142,13 @@ func (m *NodeReport) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Node"); err != nil {
+			if m.Node, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Node"); err != nil {
 				return err
 			}
-			m.Node = uint64(varint)
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Ails"); err != nil {
+			if m.Ails, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Ails"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Ails = stringValue
-			iNdEx = postIndex
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Load"); err != nil {
@@ -6511,28 +6197,17 @@ func (m *QuarantinedReplica) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Shard"); err != nil {
+			if m.Shard, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Shard"); err != nil {
 				return err
 			}
-			m.Shard = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Replica"); err != nil {
+			if m.Replica, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Replica"); err != nil {
 				return err
 			}
-			m.Replica = uint64(varint)
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Reason"); err != nil {
+			if m.Reason, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Reason"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Reason = stringValue
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -6557,23 +6232,17 @@ func (m *AgreementQuestion) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "From"); err != nil {
+			if m.From, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "From"); err != nil {
 				return err
 			}
-			m.From = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Index"); err != nil {
+			if m.Index, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Index"); err != nil {
 				return err
 			}
-			m.Index = uint64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "LogFrom"); err != nil {
+			if m.LogFrom, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "LogFrom"); err != nil {
 				return err
 			}
-			m.LogFrom = uint64(varint)
 		case 4:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "KeysFrom"); err != nil {
@@ -6605,17 +6274,13 @@ func (m *AgreementAnswer) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Replica"); err != nil {
+			if m.Replica, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Replica"); err != nil {
 				return err
 			}
-			m.Replica = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Index"); err != nil {
+			if m.Index, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Index"); err != nil {
 				return err
 			}
-			m.Index = uint64(varint)
 		case 3:
 			var v int
 			var varint uint64
@@ -6645,11 +6310,9 @@ func (m *AgreementAnswer) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			m.LogDigest = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
 			iNdEx += 8
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "LogNext"); err != nil {
+			if m.LogNext, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "LogNext"); err != nil {
 				return err
 			}
-			m.LogNext = uint64(varint)
 		case 7:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "KeysDigest")
@@ -6668,16 +6331,9 @@ func (m *AgreementAnswer) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			m.KeysNext = dAtA[iNdEx:postIndex]
 			iNdEx = postIndex
 		case 9:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Damage"); err != nil {
+			if m.Damage, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Damage"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Damage = stringValue
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -6702,34 +6358,21 @@ func (m *AgreementVerdict) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "From"); err != nil {
+			if m.From, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "From"); err != nil {
 				return err
 			}
-			m.From = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Replica"); err != nil {
+			if m.Replica, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Replica"); err != nil {
 				return err
 			}
-			m.Replica = uint64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Index"); err != nil {
+			if m.Index, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Index"); err != nil {
 				return err
 			}
-			m.Index = uint64(varint)
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "What"); err != nil {
+			if m.What, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "What"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.What = stringValue
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -6754,23 +6397,17 @@ func (m *ShardReport) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Shard"); err != nil {
+			if m.Shard, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Shard"); err != nil {
 				return err
 			}
-			m.Shard = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Leader"); err != nil {
+			if m.Leader, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Leader"); err != nil {
 				return err
 			}
-			m.Leader = uint64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Term"); err != nil {
+			if m.Term, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Term"); err != nil {
 				return err
 			}
-			m.Term = uint64(varint)
 		case 4:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Conf"); err != nil {
@@ -6779,23 +6416,17 @@ func (m *ShardReport) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			m.Conf = dAtA[iNdEx:postIndex]
 			iNdEx = postIndex
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "WishVersion"); err != nil {
+			if m.WishVersion, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "WishVersion"); err != nil {
 				return err
 			}
-			m.WishVersion = uint64(varint)
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Applied"); err != nil {
+			if m.Applied, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Applied"); err != nil {
 				return err
 			}
-			m.Applied = uint64(varint)
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Last"); err != nil {
+			if m.Last, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Last"); err != nil {
 				return err
 			}
-			m.Last = uint64(varint)
 		case 8:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Replicas"); err != nil {
@@ -6807,11 +6438,9 @@ func (m *ShardReport) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 9:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Age"); err != nil {
+			if m.Age, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Age"); err != nil {
 				return err
 			}
-			m.Age = uint64(varint)
 		case 10:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Load"); err != nil {
@@ -6825,34 +6454,21 @@ func (m *ShardReport) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 11:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "DiskBytes"); err != nil {
+			if m.DiskBytes, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "DiskBytes"); err != nil {
 				return err
 			}
-			m.DiskBytes = uint64(varint)
 		case 12:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "TakenIn"); err != nil {
+			if m.TakenIn, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "TakenIn"); err != nil {
 				return err
 			}
-			m.TakenIn = uint64(varint)
 		case 13:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Hottest"); err != nil {
+			if m.Hottest, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Hottest"); err != nil {
 				return err
 			}
-			m.Hottest = uint32(varint)
 		case 14:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Unavailable"); err != nil {
+			if m.Unavailable, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Unavailable"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Unavailable = stringValue
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -6877,17 +6493,13 @@ func (m *ReplicaReport) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Replica"); err != nil {
+			if m.Replica, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Replica"); err != nil {
 				return err
 			}
-			m.Replica = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Match"); err != nil {
+			if m.Match, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Match"); err != nil {
 				return err
 			}
-			m.Match = uint64(varint)
 		case 3:
 			var v int
 			var varint uint64
@@ -6905,17 +6517,13 @@ func (m *ReplicaReport) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Active = bool(v != 0)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ImageBytes"); err != nil {
+			if m.ImageBytes, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "ImageBytes"); err != nil {
 				return err
 			}
-			m.ImageBytes = uint64(varint)
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ImageTotal"); err != nil {
+			if m.ImageTotal, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "ImageTotal"); err != nil {
 				return err
 			}
-			m.ImageTotal = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -6995,11 +6603,9 @@ func (m *HeatRequest) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Limit"); err != nil {
+			if m.Limit, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Limit"); err != nil {
 				return err
 			}
-			m.Limit = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -7069,17 +6675,13 @@ func (m *ReadyRequest) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Shard"); err != nil {
+			if m.Shard, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Shard"); err != nil {
 				return err
 			}
-			m.Shard = uint64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Applied"); err != nil {
+			if m.Applied, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Applied"); err != nil {
 				return err
 			}
-			m.Applied = uint64(varint)
 		case 4:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "States"); err != nil {
@@ -7159,16 +6761,9 @@ func (m *ReadyResponse) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Ready = bool(v != 0)
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Ails"); err != nil {
+			if m.Ails, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Ails"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Ails = stringValue
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err

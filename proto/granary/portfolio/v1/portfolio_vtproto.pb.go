@@ -338,11 +338,7 @@ func (m *Position) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Subscribed {
 		i--
-		if m.Subscribed {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x18
 	}
@@ -623,12 +619,9 @@ func (m *Follow) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Instrument"); err != nil {
+			if m.Instrument, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Instrument"); err != nil {
 				return err
 			}
-			m.Instrument = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "Stake")
@@ -664,12 +657,9 @@ func (m *Unfollow) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Instrument"); err != nil {
+			if m.Instrument, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Instrument"); err != nil {
 				return err
 			}
-			m.Instrument = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -694,12 +684,9 @@ func (m *Trade) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Instrument"); err != nil {
+			if m.Instrument, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Instrument"); err != nil {
 				return err
 			}
-			m.Instrument = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			var varint uint64
 			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Side"); err != nil {
@@ -768,7 +755,7 @@ func (m *Value) UnmarshalVT(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "Value")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "Value")
 		if err != nil {
 			return err
 		}
@@ -875,12 +862,9 @@ func (m *Position) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Instrument"); err != nil {
+			if m.Instrument, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Instrument"); err != nil {
 				return err
 			}
-			m.Instrument = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "Stake")

@@ -952,24 +952,17 @@ func (m *Append) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Value"); err != nil {
+			if m.Value, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Value"); err != nil {
 				return err
 			}
-			m.Value = uint64(varint)
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "To"); err != nil {
+			if m.To, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "To"); err != nil {
 				return err
 			}
-			m.To = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Amount"); err != nil {
+			if m.Amount, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Amount"); err != nil {
 				return err
 			}
-			m.Amount = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -994,17 +987,13 @@ func (m *Received) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Value"); err != nil {
+			if m.Value, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Value"); err != nil {
 				return err
 			}
-			m.Value = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Amount"); err != nil {
+			if m.Amount, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Amount"); err != nil {
 				return err
 			}
-			m.Amount = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1103,29 +1092,21 @@ func (m *Probe) UnmarshalVT(dAtA []byte) (err error) {
 				return decode.WrongType(wireType, "Received")
 			}
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Balance"); err != nil {
+			if m.Balance, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Balance"); err != nil {
 				return err
 			}
-			m.Balance = int64(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Uncounted"); err != nil {
+			if m.Uncounted, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Uncounted"); err != nil {
 				return err
 			}
-			m.Uncounted = uint64(varint)
 		case 10:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Questions"); err != nil {
+			if m.Questions, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Questions"); err != nil {
 				return err
 			}
-			m.Questions = uint64(varint)
 		case 11:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Replies"); err != nil {
+			if m.Replies, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Replies"); err != nil {
 				return err
 			}
-			m.Replies = uint64(varint)
 		case 20:
 			if wireType == 0 {
 				var v uint64
@@ -1164,11 +1145,9 @@ func (m *Probe) UnmarshalVT(dAtA []byte) (err error) {
 				return decode.WrongType(wireType, "Reminded")
 			}
 		case 21:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "RemindedUncounted"); err != nil {
+			if m.RemindedUncounted, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "RemindedUncounted"); err != nil {
 				return err
 			}
-			m.RemindedUncounted = uint64(varint)
 		case 22:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Pending"); err != nil {
@@ -1180,35 +1159,25 @@ func (m *Probe) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 23:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Unexpected"); err != nil {
+			if m.Unexpected, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Unexpected"); err != nil {
 				return err
 			}
-			m.Unexpected = uint64(varint)
 		case 24:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Early"); err != nil {
+			if m.Early, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Early"); err != nil {
 				return err
 			}
-			m.Early = uint64(varint)
 		case 30:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Measured"); err != nil {
+			if m.Measured, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Measured"); err != nil {
 				return err
 			}
-			m.Measured = uint64(varint)
 		case 31:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Sum"); err != nil {
+			if m.Sum, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Sum"); err != nil {
 				return err
 			}
-			m.Sum = int64(varint)
 		case 32:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Last"); err != nil {
+			if m.Last, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Last"); err != nil {
 				return err
 			}
-			m.Last = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1233,18 +1202,13 @@ func (m *Question) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Value"); err != nil {
+			if m.Value, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Value"); err != nil {
 				return err
 			}
-			m.Value = uint64(varint)
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "To"); err != nil {
+			if m.To, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "To"); err != nil {
 				return err
 			}
-			m.To = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1269,18 +1233,13 @@ func (m *Passed) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Value"); err != nil {
+			if m.Value, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Value"); err != nil {
 				return err
 			}
-			m.Value = uint64(varint)
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Token"); err != nil {
+			if m.Token, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Token"); err != nil {
 				return err
 			}
-			m.Token = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1305,24 +1264,17 @@ func (m *Reply) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Value"); err != nil {
+			if m.Value, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Value"); err != nil {
 				return err
 			}
-			m.Value = uint64(varint)
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "By"); err != nil {
+			if m.By, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "By"); err != nil {
 				return err
 			}
-			m.By = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Count"); err != nil {
+			if m.Count, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Count"); err != nil {
 				return err
 			}
-			m.Count = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1347,17 +1299,13 @@ func (m *Announce) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Value"); err != nil {
+			if m.Value, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Value"); err != nil {
 				return err
 			}
-			m.Value = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Times"); err != nil {
+			if m.Times, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Times"); err != nil {
 				return err
 			}
-			m.Times = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1382,17 +1330,13 @@ func (m *Announced) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Value"); err != nil {
+			if m.Value, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Value"); err != nil {
 				return err
 			}
-			m.Value = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Number"); err != nil {
+			if m.Number, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Number"); err != nil {
 				return err
 			}
-			m.Number = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1417,23 +1361,17 @@ func (m *Remind) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Value"); err != nil {
+			if m.Value, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Value"); err != nil {
 				return err
 			}
-			m.Value = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "AfterMicros"); err != nil {
+			if m.AfterMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "AfterMicros"); err != nil {
 				return err
 			}
-			m.AfterMicros = int64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "EveryMicros"); err != nil {
+			if m.EveryMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "EveryMicros"); err != nil {
 				return err
 			}
-			m.EveryMicros = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1458,11 +1396,9 @@ func (m *Reminded) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Value"); err != nil {
+			if m.Value, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Value"); err != nil {
 				return err
 			}
-			m.Value = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1487,11 +1423,9 @@ func (m *Forget) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Value"); err != nil {
+			if m.Value, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Value"); err != nil {
 				return err
 			}
-			m.Value = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1516,29 +1450,21 @@ func (m *PendingReminder) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Value"); err != nil {
+			if m.Value, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Value"); err != nil {
 				return err
 			}
-			m.Value = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Id"); err != nil {
+			if m.Id, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Id"); err != nil {
 				return err
 			}
-			m.Id = uint64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "DueMicros"); err != nil {
+			if m.DueMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "DueMicros"); err != nil {
 				return err
 			}
-			m.DueMicros = int64(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "EveryMicros"); err != nil {
+			if m.EveryMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "EveryMicros"); err != nil {
 				return err
 			}
-			m.EveryMicros = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err

@@ -300,11 +300,7 @@ func (m *Interested) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Again {
 		i--
-		if m.Again {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x10
 	}
@@ -379,11 +375,7 @@ func (m *Withdrawn) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.PairsOnly {
 		i--
-		if m.PairsOnly {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x10
 	}
@@ -429,11 +421,7 @@ func (m *Together) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Answer {
 		i--
-		if m.Answer {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x18
 	}
@@ -536,11 +524,7 @@ func (m *Product) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Hidden {
 		i--
-		if m.Hidden {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x1
 		i--
@@ -1413,30 +1397,21 @@ func (m *Rated) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "User"); err != nil {
+			if m.User, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "User"); err != nil {
 				return err
 			}
-			m.User = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "HalfStars"); err != nil {
+			if m.HalfStars, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "HalfStars"); err != nil {
 				return err
 			}
-			m.HalfStars = uint32(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "PreviousHalfStars"); err != nil {
+			if m.PreviousHalfStars, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "PreviousHalfStars"); err != nil {
 				return err
 			}
-			m.PreviousHalfStars = uint32(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "PreviousAtMicros"); err != nil {
+			if m.PreviousAtMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "PreviousAtMicros"); err != nil {
 				return err
 			}
-			m.PreviousAtMicros = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1461,24 +1436,17 @@ func (m *Unrated) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "User"); err != nil {
+			if m.User, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "User"); err != nil {
 				return err
 			}
-			m.User = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "HalfStars"); err != nil {
+			if m.HalfStars, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "HalfStars"); err != nil {
 				return err
 			}
-			m.HalfStars = uint32(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "RatedAtMicros"); err != nil {
+			if m.RatedAtMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "RatedAtMicros"); err != nil {
 				return err
 			}
-			m.RatedAtMicros = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1496,7 +1464,7 @@ func (m *Hidden) UnmarshalVT(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "Hidden")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "Hidden")
 		if err != nil {
 			return err
 		}
@@ -1519,7 +1487,7 @@ func (m *Unhidden) UnmarshalVT(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "Unhidden")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "Unhidden")
 		if err != nil {
 			return err
 		}
@@ -1579,12 +1547,9 @@ func (m *Viewed) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "User"); err != nil {
+			if m.User, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "User"); err != nil {
 				return err
 			}
-			m.User = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1609,12 +1574,9 @@ func (m *Interested) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "User"); err != nil {
+			if m.User, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "User"); err != nil {
 				return err
 			}
-			m.User = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			var v int
 			var varint uint64
@@ -1691,12 +1653,9 @@ func (m *Withdrawn) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "User"); err != nil {
+			if m.User, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "User"); err != nil {
 				return err
 			}
-			m.User = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			var v int
 			var varint uint64
@@ -1750,11 +1709,9 @@ func (m *Withdrawn) UnmarshalVT(dAtA []byte) (err error) {
 				return decode.WrongType(wireType, "Distances")
 			}
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "InterestedAtMicros"); err != nil {
+			if m.InterestedAtMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "InterestedAtMicros"); err != nil {
 				return err
 			}
-			m.InterestedAtMicros = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1779,18 +1736,13 @@ func (m *Together) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Other"); err != nil {
+			if m.Other, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Other"); err != nil {
 				return err
 			}
-			m.Other = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Fans"); err != nil {
+			if m.Fans, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Fans"); err != nil {
 				return err
 			}
-			m.Fans = uint64(varint)
 		case 3:
 			var v int
 			var varint uint64
@@ -1800,11 +1752,9 @@ func (m *Together) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Answer = bool(v != 0)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Distance"); err != nil {
+			if m.Distance, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Distance"); err != nil {
 				return err
 			}
-			m.Distance = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1864,101 +1814,69 @@ func (m *Product) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Count"); err != nil {
+			if m.Count, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Count"); err != nil {
 				return err
 			}
-			m.Count = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "HalfStars"); err != nil {
+			if m.HalfStars, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "HalfStars"); err != nil {
 				return err
 			}
-			m.HalfStars = uint64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "MeanCentistars"); err != nil {
+			if m.MeanCentistars, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "MeanCentistars"); err != nil {
 				return err
 			}
-			m.MeanCentistars = uint32(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ChangedCount"); err != nil {
+			if m.ChangedCount, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "ChangedCount"); err != nil {
 				return err
 			}
-			m.ChangedCount = uint64(varint)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ViewCount"); err != nil {
+			if m.ViewCount, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "ViewCount"); err != nil {
 				return err
 			}
-			m.ViewCount = uint64(varint)
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Fans"); err != nil {
+			if m.Fans, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Fans"); err != nil {
 				return err
 			}
-			m.Fans = uint64(varint)
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "LastAtMicros"); err != nil {
+			if m.LastAtMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "LastAtMicros"); err != nil {
 				return err
 			}
-			m.LastAtMicros = int64(varint)
 		case 8:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "DayCount"); err != nil {
+			if m.DayCount, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "DayCount"); err != nil {
 				return err
 			}
-			m.DayCount = uint64(varint)
 		case 9:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "DayHalfStars"); err != nil {
+			if m.DayHalfStars, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "DayHalfStars"); err != nil {
 				return err
 			}
-			m.DayHalfStars = int64(varint)
 		case 10:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "WeekCount"); err != nil {
+			if m.WeekCount, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "WeekCount"); err != nil {
 				return err
 			}
-			m.WeekCount = uint64(varint)
 		case 11:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "WeekHalfStars"); err != nil {
+			if m.WeekHalfStars, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "WeekHalfStars"); err != nil {
 				return err
 			}
-			m.WeekHalfStars = int64(varint)
 		case 12:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "MonthCount"); err != nil {
+			if m.MonthCount, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "MonthCount"); err != nil {
 				return err
 			}
-			m.MonthCount = uint64(varint)
 		case 13:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "MonthHalfStars"); err != nil {
+			if m.MonthHalfStars, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "MonthHalfStars"); err != nil {
 				return err
 			}
-			m.MonthHalfStars = int64(varint)
 		case 14:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "DayViews"); err != nil {
+			if m.DayViews, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "DayViews"); err != nil {
 				return err
 			}
-			m.DayViews = uint64(varint)
 		case 15:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "WeekViews"); err != nil {
+			if m.WeekViews, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "WeekViews"); err != nil {
 				return err
 			}
-			m.WeekViews = uint64(varint)
 		case 16:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "MonthViews"); err != nil {
+			if m.MonthViews, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "MonthViews"); err != nil {
 				return err
 			}
-			m.MonthViews = uint64(varint)
 		case 17:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Similar"); err != nil {
@@ -2337,11 +2255,9 @@ func (m *Product) UnmarshalVT(dAtA []byte) (err error) {
 				return decode.WrongType(wireType, "SimilarPairedAt")
 			}
 		case 28:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "PairCount"); err != nil {
+			if m.PairCount, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "PairCount"); err != nil {
 				return err
 			}
-			m.PairCount = uint64(varint)
 		case 29:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "Trend")
@@ -2414,11 +2330,9 @@ func (m *Similar) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Limit"); err != nil {
+			if m.Limit, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Limit"); err != nil {
 				return err
 			}
-			m.Limit = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -2476,24 +2390,17 @@ func (m *SimilarProduct) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Product"); err != nil {
+			if m.Product, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Product"); err != nil {
 				return err
 			}
-			m.Product = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Similarity"); err != nil {
+			if m.Similarity, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Similarity"); err != nil {
 				return err
 			}
-			m.Similarity = uint32(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Users"); err != nil {
+			if m.Users, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Users"); err != nil {
 				return err
 			}
-			m.Users = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -2518,34 +2425,21 @@ func (m *Rated) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "User"); err != nil {
+			if m.User, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "User"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.User = stringValue
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "HalfStars"); err != nil {
+			if m.HalfStars, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "HalfStars"); err != nil {
 				return err
 			}
-			m.HalfStars = uint32(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "PreviousHalfStars"); err != nil {
+			if m.PreviousHalfStars, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "PreviousHalfStars"); err != nil {
 				return err
 			}
-			m.PreviousHalfStars = uint32(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "PreviousAtMicros"); err != nil {
+			if m.PreviousAtMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "PreviousAtMicros"); err != nil {
 				return err
 			}
-			m.PreviousAtMicros = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -2570,28 +2464,17 @@ func (m *Unrated) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "User"); err != nil {
+			if m.User, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "User"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.User = stringValue
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "HalfStars"); err != nil {
+			if m.HalfStars, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "HalfStars"); err != nil {
 				return err
 			}
-			m.HalfStars = uint32(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "RatedAtMicros"); err != nil {
+			if m.RatedAtMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "RatedAtMicros"); err != nil {
 				return err
 			}
-			m.RatedAtMicros = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -2609,7 +2492,7 @@ func (m *Hidden) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "Hidden")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "Hidden")
 		if err != nil {
 			return err
 		}
@@ -2632,7 +2515,7 @@ func (m *Unhidden) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "Unhidden")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "Unhidden")
 		if err != nil {
 			return err
 		}
@@ -2696,16 +2579,9 @@ func (m *Viewed) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "User"); err != nil {
+			if m.User, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "User"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.User = stringValue
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -2730,16 +2606,9 @@ func (m *Interested) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "User"); err != nil {
+			if m.User, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "User"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.User = stringValue
-			iNdEx = postIndex
 		case 2:
 			var v int
 			var varint uint64
@@ -2820,16 +2689,9 @@ func (m *Withdrawn) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "User"); err != nil {
+			if m.User, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "User"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.User = stringValue
-			iNdEx = postIndex
 		case 2:
 			var v int
 			var varint uint64
@@ -2887,11 +2749,9 @@ func (m *Withdrawn) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 				return decode.WrongType(wireType, "Distances")
 			}
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "InterestedAtMicros"); err != nil {
+			if m.InterestedAtMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "InterestedAtMicros"); err != nil {
 				return err
 			}
-			m.InterestedAtMicros = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -2916,22 +2776,13 @@ func (m *Together) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Other"); err != nil {
+			if m.Other, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Other"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Other = stringValue
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Fans"); err != nil {
+			if m.Fans, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Fans"); err != nil {
 				return err
 			}
-			m.Fans = uint64(varint)
 		case 3:
 			var v int
 			var varint uint64
@@ -2941,11 +2792,9 @@ func (m *Together) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Answer = bool(v != 0)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Distance"); err != nil {
+			if m.Distance, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Distance"); err != nil {
 				return err
 			}
-			m.Distance = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3005,101 +2854,69 @@ func (m *Product) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Count"); err != nil {
+			if m.Count, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Count"); err != nil {
 				return err
 			}
-			m.Count = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "HalfStars"); err != nil {
+			if m.HalfStars, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "HalfStars"); err != nil {
 				return err
 			}
-			m.HalfStars = uint64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "MeanCentistars"); err != nil {
+			if m.MeanCentistars, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "MeanCentistars"); err != nil {
 				return err
 			}
-			m.MeanCentistars = uint32(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ChangedCount"); err != nil {
+			if m.ChangedCount, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "ChangedCount"); err != nil {
 				return err
 			}
-			m.ChangedCount = uint64(varint)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ViewCount"); err != nil {
+			if m.ViewCount, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "ViewCount"); err != nil {
 				return err
 			}
-			m.ViewCount = uint64(varint)
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Fans"); err != nil {
+			if m.Fans, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Fans"); err != nil {
 				return err
 			}
-			m.Fans = uint64(varint)
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "LastAtMicros"); err != nil {
+			if m.LastAtMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "LastAtMicros"); err != nil {
 				return err
 			}
-			m.LastAtMicros = int64(varint)
 		case 8:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "DayCount"); err != nil {
+			if m.DayCount, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "DayCount"); err != nil {
 				return err
 			}
-			m.DayCount = uint64(varint)
 		case 9:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "DayHalfStars"); err != nil {
+			if m.DayHalfStars, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "DayHalfStars"); err != nil {
 				return err
 			}
-			m.DayHalfStars = int64(varint)
 		case 10:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "WeekCount"); err != nil {
+			if m.WeekCount, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "WeekCount"); err != nil {
 				return err
 			}
-			m.WeekCount = uint64(varint)
 		case 11:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "WeekHalfStars"); err != nil {
+			if m.WeekHalfStars, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "WeekHalfStars"); err != nil {
 				return err
 			}
-			m.WeekHalfStars = int64(varint)
 		case 12:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "MonthCount"); err != nil {
+			if m.MonthCount, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "MonthCount"); err != nil {
 				return err
 			}
-			m.MonthCount = uint64(varint)
 		case 13:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "MonthHalfStars"); err != nil {
+			if m.MonthHalfStars, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "MonthHalfStars"); err != nil {
 				return err
 			}
-			m.MonthHalfStars = int64(varint)
 		case 14:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "DayViews"); err != nil {
+			if m.DayViews, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "DayViews"); err != nil {
 				return err
 			}
-			m.DayViews = uint64(varint)
 		case 15:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "WeekViews"); err != nil {
+			if m.WeekViews, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "WeekViews"); err != nil {
 				return err
 			}
-			m.WeekViews = uint64(varint)
 		case 16:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "MonthViews"); err != nil {
+			if m.MonthViews, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "MonthViews"); err != nil {
 				return err
 			}
-			m.MonthViews = uint64(varint)
 		case 17:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Similar"); err != nil {
@@ -3482,11 +3299,9 @@ func (m *Product) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 				return decode.WrongType(wireType, "SimilarPairedAt")
 			}
 		case 28:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "PairCount"); err != nil {
+			if m.PairCount, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "PairCount"); err != nil {
 				return err
 			}
-			m.PairCount = uint64(varint)
 		case 29:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "Trend")
@@ -3563,11 +3378,9 @@ func (m *Similar) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Limit"); err != nil {
+			if m.Limit, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Limit"); err != nil {
 				return err
 			}
-			m.Limit = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3625,28 +3438,17 @@ func (m *SimilarProduct) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Product"); err != nil {
+			if m.Product, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Product"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Product = stringValue
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Similarity"); err != nil {
+			if m.Similarity, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Similarity"); err != nil {
 				return err
 			}
-			m.Similarity = uint32(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Users"); err != nil {
+			if m.Users, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Users"); err != nil {
 				return err
 			}
-			m.Users = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err

@@ -156,12 +156,9 @@ func (m *TrendChanged) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Product"); err != nil {
+			if m.Product, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Product"); err != nil {
 				return err
 			}
-			m.Product = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "Trend")

@@ -159,11 +159,9 @@ func (m *Registry) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Confirmed"); err != nil {
+			if m.Confirmed, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Confirmed"); err != nil {
 				return err
 			}
-			m.Confirmed = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -188,17 +186,13 @@ func (m *Confirm) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "From"); err != nil {
+			if m.From, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "From"); err != nil {
 				return err
 			}
-			m.From = int64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "To"); err != nil {
+			if m.To, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "To"); err != nil {
 				return err
 			}
-			m.To = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err

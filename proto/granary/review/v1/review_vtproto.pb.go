@@ -117,21 +117,13 @@ func (m *ListCasesRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Totals {
 		i--
-		if m.Totals {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x58
 	}
 	if m.Ascending {
 		i--
-		if m.Ascending {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x50
 	}
@@ -290,32 +282,21 @@ func (m *Total) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Source"); err != nil {
+			if m.Source, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Source"); err != nil {
 				return err
 			}
-			m.Source = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "AmountField"); err != nil {
+			if m.AmountField, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "AmountField"); err != nil {
 				return err
 			}
-			m.AmountField = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Currency"); err != nil {
+			if m.Currency, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Currency"); err != nil {
 				return err
 			}
-			m.Currency = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Cases"); err != nil {
+			if m.Cases, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Cases"); err != nil {
 				return err
 			}
-			m.Cases = uint32(varint)
 		case 5:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "Amount")
@@ -329,11 +310,9 @@ func (m *Total) UnmarshalVT(dAtA []byte) (err error) {
 			v2 := float64(math.Float64frombits(v))
 			m.Amount = &v2
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "WithoutAmount"); err != nil {
+			if m.WithoutAmount, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "WithoutAmount"); err != nil {
 				return err
 			}
-			m.WithoutAmount = uint32(varint)
 		case 7:
 			var v uint64
 			var varint uint64
@@ -368,65 +347,41 @@ func (m *ListCasesRequest) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Source"); err != nil {
+			if m.Source, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Source"); err != nil {
 				return err
 			}
-			m.Source = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "State"); err != nil {
+			if m.State, iNdEx, err = decode.Int[State](dAtA, iNdEx, wireType, "State"); err != nil {
 				return err
 			}
-			m.State = State(varint)
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Rule"); err != nil {
+			if m.Rule, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Rule"); err != nil {
 				return err
 			}
-			m.Rule = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Outcome"); err != nil {
+			if m.Outcome, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Outcome"); err != nil {
 				return err
 			}
-			m.Outcome = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 5:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Key"); err != nil {
+			if m.Key, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Key"); err != nil {
 				return err
 			}
-			m.Key = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 6:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Entity"); err != nil {
+			if m.Entity, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Entity"); err != nil {
 				return err
 			}
-			m.Entity = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "PageSize"); err != nil {
+			if m.PageSize, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "PageSize"); err != nil {
 				return err
 			}
-			m.PageSize = uint32(varint)
 		case 8:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "PageToken"); err != nil {
+			if m.PageToken, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "PageToken"); err != nil {
 				return err
 			}
-			m.PageToken = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 9:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Order"); err != nil {
+			if m.Order, iNdEx, err = decode.Int[Order](dAtA, iNdEx, wireType, "Order"); err != nil {
 				return err
 			}
-			m.Order = Order(varint)
 		case 10:
 			var v int
 			var varint uint64

@@ -170,21 +170,13 @@ func (m *CopyTable) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Rechecks {
 		i--
-		if m.Rechecks {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x20
 	}
 	if m.Marks {
 		i--
-		if m.Marks {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x18
 	}
@@ -232,11 +224,7 @@ func (m *CopyColumns) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Irregular {
 		i--
-		if m.Irregular {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x20
 	}
@@ -559,11 +547,9 @@ func (m *CopyIndex) UnmarshalVT(dAtA []byte) (err error) {
 			m.Segment = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
 			iNdEx += 8
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "FilterBytes"); err != nil {
+			if m.FilterBytes, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "FilterBytes"); err != nil {
 				return err
 			}
-			m.FilterBytes = int64(varint)
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Groups"); err != nil {
@@ -598,11 +584,9 @@ func (m *CopyGroup) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Last"); err != nil {
+			if m.Last, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Last"); err != nil {
 				return err
 			}
-			m.Last = uint64(varint)
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Tables"); err != nil {
@@ -637,19 +621,13 @@ func (m *CopyTable) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "App"); err != nil {
+			if m.App, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "App"); err != nil {
 				return err
 			}
-			m.App = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Type"); err != nil {
+			if m.Type, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Type"); err != nil {
 				return err
 			}
-			m.Type = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
 			var v int
 			var varint uint64
@@ -667,29 +645,21 @@ func (m *CopyTable) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Rechecks = bool(v != 0)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "MinEventTime"); err != nil {
+			if m.MinEventTime, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "MinEventTime"); err != nil {
 				return err
 			}
-			m.MinEventTime = int64(varint)
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "MaxEventTime"); err != nil {
+			if m.MaxEventTime, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "MaxEventTime"); err != nil {
 				return err
 			}
-			m.MaxEventTime = int64(varint)
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "MinTime"); err != nil {
+			if m.MinTime, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "MinTime"); err != nil {
 				return err
 			}
-			m.MinTime = int64(varint)
 		case 8:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "MaxTime"); err != nil {
+			if m.MaxTime, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "MaxTime"); err != nil {
 				return err
 			}
-			m.MaxTime = int64(varint)
 		case 9:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Columns"); err != nil {
@@ -724,11 +694,9 @@ func (m *CopyColumns) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Rows"); err != nil {
+			if m.Rows, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Rows"); err != nil {
 				return err
 			}
-			m.Rows = uint32(varint)
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Numbers"); err != nil {
@@ -783,17 +751,13 @@ func (m *CopyColumn) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Source"); err != nil {
+			if m.Source, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Source"); err != nil {
 				return err
 			}
-			m.Source = uint32(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Number"); err != nil {
+			if m.Number, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Number"); err != nil {
 				return err
 			}
-			m.Number = uint32(varint)
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Path"); err != nil {
@@ -849,17 +813,13 @@ func (m *CopySection) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Offset"); err != nil {
+			if m.Offset, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Offset"); err != nil {
 				return err
 			}
-			m.Offset = int64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Size"); err != nil {
+			if m.Size, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Size"); err != nil {
 				return err
 			}
-			m.Size = uint32(varint)
 		case 3:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "Checksum")
@@ -904,11 +864,9 @@ func (m *CopyIndex) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			m.Segment = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
 			iNdEx += 8
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "FilterBytes"); err != nil {
+			if m.FilterBytes, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "FilterBytes"); err != nil {
 				return err
 			}
-			m.FilterBytes = int64(varint)
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Groups"); err != nil {
@@ -943,11 +901,9 @@ func (m *CopyGroup) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Last"); err != nil {
+			if m.Last, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Last"); err != nil {
 				return err
 			}
-			m.Last = uint64(varint)
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Tables"); err != nil {
@@ -982,27 +938,13 @@ func (m *CopyTable) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "App"); err != nil {
+			if m.App, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "App"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.App = stringValue
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Type"); err != nil {
+			if m.Type, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Type"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Type = stringValue
-			iNdEx = postIndex
 		case 3:
 			var v int
 			var varint uint64
@@ -1020,29 +962,21 @@ func (m *CopyTable) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Rechecks = bool(v != 0)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "MinEventTime"); err != nil {
+			if m.MinEventTime, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "MinEventTime"); err != nil {
 				return err
 			}
-			m.MinEventTime = int64(varint)
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "MaxEventTime"); err != nil {
+			if m.MaxEventTime, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "MaxEventTime"); err != nil {
 				return err
 			}
-			m.MaxEventTime = int64(varint)
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "MinTime"); err != nil {
+			if m.MinTime, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "MinTime"); err != nil {
 				return err
 			}
-			m.MinTime = int64(varint)
 		case 8:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "MaxTime"); err != nil {
+			if m.MaxTime, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "MaxTime"); err != nil {
 				return err
 			}
-			m.MaxTime = int64(varint)
 		case 9:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Columns"); err != nil {
@@ -1074,11 +1008,9 @@ func (m *CopyColumns) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Rows"); err != nil {
+			if m.Rows, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Rows"); err != nil {
 				return err
 			}
-			m.Rows = uint32(varint)
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Numbers"); err != nil {
@@ -1133,17 +1065,13 @@ func (m *CopyColumn) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Source"); err != nil {
+			if m.Source, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Source"); err != nil {
 				return err
 			}
-			m.Source = uint32(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Number"); err != nil {
+			if m.Number, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Number"); err != nil {
 				return err
 			}
-			m.Number = uint32(varint)
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Path"); err != nil {
@@ -1203,17 +1131,13 @@ func (m *CopySection) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Offset"); err != nil {
+			if m.Offset, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Offset"); err != nil {
 				return err
 			}
-			m.Offset = int64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Size"); err != nil {
+			if m.Size, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Size"); err != nil {
 				return err
 			}
-			m.Size = uint32(varint)
 		case 3:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "Checksum")

@@ -132,11 +132,7 @@ func (m *PageRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Unpaced {
 		i--
-		if m.Unpaced {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x1
 		i--
@@ -144,11 +140,7 @@ func (m *PageRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.ReportExpired {
 		i--
-		if m.ReportExpired {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x1
 		i--
@@ -180,11 +172,7 @@ func (m *PageRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Details {
 		i--
-		if m.Details {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x70
 	}
@@ -211,11 +199,7 @@ func (m *PageRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Project {
 		i--
-		if m.Project {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x60
 	}
@@ -337,11 +321,7 @@ func (m *Columns) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.AllValues {
 		i--
-		if m.AllValues {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x20
 	}
@@ -380,11 +360,7 @@ func (m *Columns) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.WholeJson {
 		i--
-		if m.WholeJson {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x8
 	}
@@ -455,11 +431,7 @@ func (m *Equality) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Integer {
 		i--
-		if m.Integer {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x18
 	}
@@ -532,11 +504,7 @@ func (m *AppEvents) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Marks {
 		i--
-		if m.Marks {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x18
 	}
@@ -661,11 +629,7 @@ func (m *Page) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Done {
 		i--
-		if m.Done {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x18
 	}
@@ -782,11 +746,7 @@ func (m *Term) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Measured {
 		i--
-		if m.Measured {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x30
 	}
@@ -823,11 +783,7 @@ func (m *Term) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Exact {
 		i--
-		if m.Exact {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x10
 	}
@@ -878,11 +834,7 @@ func (m *Input) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Trims {
 		i--
-		if m.Trims {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x28
 	}
@@ -1258,11 +1210,7 @@ func (m *ReplaceResult) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Changed {
 		i--
-		if m.Changed {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x18
 	}
@@ -1812,25 +1760,17 @@ func (m *PageRequest) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Source"); err != nil {
+			if m.Source, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Source"); err != nil {
 				return err
 			}
-			m.Source = uint32(varint)
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Topic"); err != nil {
+			if m.Topic, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Topic"); err != nil {
 				return err
 			}
-			m.Topic = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Types"); err != nil {
@@ -1839,11 +1779,9 @@ func (m *PageRequest) UnmarshalVT(dAtA []byte) (err error) {
 			m.Types = append(m.Types, string(dAtA[iNdEx:postIndex]))
 			iNdEx = postIndex
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "At"); err != nil {
+			if m.At, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "At"); err != nil {
 				return err
 			}
-			m.At = int64(varint)
 		case 6:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "KeyFrom"); err != nil {
@@ -1865,29 +1803,21 @@ func (m *PageRequest) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 8:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "TimeFrom"); err != nil {
+			if m.TimeFrom, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "TimeFrom"); err != nil {
 				return err
 			}
-			m.TimeFrom = int64(varint)
 		case 9:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "TimeTo"); err != nil {
+			if m.TimeTo, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "TimeTo"); err != nil {
 				return err
 			}
-			m.TimeTo = int64(varint)
 		case 10:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "EventTimeFrom"); err != nil {
+			if m.EventTimeFrom, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "EventTimeFrom"); err != nil {
 				return err
 			}
-			m.EventTimeFrom = int64(varint)
 		case 11:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "EventTimeTo"); err != nil {
+			if m.EventTimeTo, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "EventTimeTo"); err != nil {
 				return err
 			}
-			m.EventTimeTo = int64(varint)
 		case 12:
 			var v int
 			var varint uint64
@@ -1954,17 +1884,13 @@ func (m *PageRequest) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 16:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Limit"); err != nil {
+			if m.Limit, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Limit"); err != nil {
 				return err
 			}
-			m.Limit = uint32(varint)
 		case 17:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Version"); err != nil {
+			if m.Version, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Version"); err != nil {
 				return err
 			}
-			m.Version = uint32(varint)
 		case 18:
 			var v int
 			var varint uint64
@@ -2321,19 +2247,13 @@ func (m *AppEvents) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "App"); err != nil {
+			if m.App, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "App"); err != nil {
 				return err
 			}
-			m.App = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Type"); err != nil {
+			if m.Type, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Type"); err != nil {
 				return err
 			}
-			m.Type = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
 			var v int
 			var varint uint64
@@ -2343,29 +2263,21 @@ func (m *AppEvents) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Marks = bool(v != 0)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "EventTimeFrom"); err != nil {
+			if m.EventTimeFrom, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "EventTimeFrom"); err != nil {
 				return err
 			}
-			m.EventTimeFrom = int64(varint)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "EventTimeTo"); err != nil {
+			if m.EventTimeTo, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "EventTimeTo"); err != nil {
 				return err
 			}
-			m.EventTimeTo = int64(varint)
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "TimeFrom"); err != nil {
+			if m.TimeFrom, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "TimeFrom"); err != nil {
 				return err
 			}
-			m.TimeFrom = int64(varint)
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "TimeTo"); err != nil {
+			if m.TimeTo, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "TimeTo"); err != nil {
 				return err
 			}
-			m.TimeTo = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -2420,23 +2332,17 @@ func (m *Cursor) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Index"); err != nil {
+			if m.Index, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Index"); err != nil {
 				return err
 			}
-			m.Index = uint64(varint)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Data"); err != nil {
+			if m.Data, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Data"); err != nil {
 				return err
 			}
-			m.Data = uint64(varint)
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "End"); err != nil {
+			if m.End, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "End"); err != nil {
 				return err
 			}
-			m.End = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -2491,11 +2397,9 @@ func (m *Page) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Done = bool(v != 0)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ExpiredBefore"); err != nil {
+			if m.ExpiredBefore, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "ExpiredBefore"); err != nil {
 				return err
 			}
-			m.ExpiredBefore = int64(varint)
 		case 5:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Groups"); err != nil {
@@ -2532,12 +2436,9 @@ func (m *Grouping) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Event"); err != nil {
+			if m.Event, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Event"); err != nil {
 				return err
 			}
-			m.Event = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Terms"); err != nil {
@@ -2569,11 +2470,9 @@ func (m *Grouping) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "SeparateThrough"); err != nil {
+			if m.SeparateThrough, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "SeparateThrough"); err != nil {
 				return err
 			}
-			m.SeparateThrough = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -2700,23 +2599,17 @@ func (m *Input) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Source"); err != nil {
+			if m.Source, iNdEx, err = decode.Int[Source](dAtA, iNdEx, wireType, "Source"); err != nil {
 				return err
 			}
-			m.Source = Source(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Number"); err != nil {
+			if m.Number, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Number"); err != nil {
 				return err
 			}
-			m.Number = uint32(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Type"); err != nil {
+			if m.Type, iNdEx, err = decode.Int[int32](dAtA, iNdEx, wireType, "Type"); err != nil {
 				return err
 			}
-			m.Type = int32(varint)
 		case 4:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Paths"); err != nil {
@@ -2736,12 +2629,9 @@ func (m *Input) UnmarshalVT(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Trims = bool(v != 0)
 		case 6:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Model"); err != nil {
+			if m.Model, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Model"); err != nil {
 				return err
 			}
-			m.Model = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3052,18 +2942,13 @@ func (m *ReplaceRequest) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Kind"); err != nil {
+			if m.Kind, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Kind"); err != nil {
 				return err
 			}
-			m.Kind = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Version"); err != nil {
+			if m.Version, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Version"); err != nil {
 				return err
 			}
-			m.Version = uint32(varint)
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "States"); err != nil {
@@ -3098,24 +2983,17 @@ func (m *RebuiltState) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Key"); err != nil {
+			if m.Key, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Key"); err != nil {
 				return err
 			}
-			m.Key = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Seq"); err != nil {
+			if m.Seq, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Seq"); err != nil {
 				return err
 			}
-			m.Seq = uint64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Index"); err != nil {
+			if m.Index, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Index"); err != nil {
 				return err
 			}
-			m.Index = uint64(varint)
 		case 4:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "State"); err != nil {
@@ -3183,18 +3061,13 @@ func (m *ReplaceResult) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Outcome"); err != nil {
+			if m.Outcome, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Outcome"); err != nil {
 				return err
 			}
-			m.Outcome = uint32(varint)
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Reason"); err != nil {
+			if m.Reason, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Reason"); err != nil {
 				return err
 			}
-			m.Reason = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
 			var v int
 			var varint uint64
@@ -3227,33 +3100,17 @@ func (m *PageRequest) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Source"); err != nil {
+			if m.Source, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Source"); err != nil {
 				return err
 			}
-			m.Source = uint32(varint)
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Name = stringValue
-			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Topic"); err != nil {
+			if m.Topic, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Topic"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Topic = stringValue
-			iNdEx = postIndex
 		case 4:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Types"); err != nil {
@@ -3266,11 +3123,9 @@ func (m *PageRequest) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			m.Types = append(m.Types, stringValue)
 			iNdEx = postIndex
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "At"); err != nil {
+			if m.At, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "At"); err != nil {
 				return err
 			}
-			m.At = int64(varint)
 		case 6:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "KeyFrom"); err != nil {
@@ -3286,29 +3141,21 @@ func (m *PageRequest) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			m.KeyTo = dAtA[iNdEx:postIndex]
 			iNdEx = postIndex
 		case 8:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "TimeFrom"); err != nil {
+			if m.TimeFrom, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "TimeFrom"); err != nil {
 				return err
 			}
-			m.TimeFrom = int64(varint)
 		case 9:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "TimeTo"); err != nil {
+			if m.TimeTo, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "TimeTo"); err != nil {
 				return err
 			}
-			m.TimeTo = int64(varint)
 		case 10:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "EventTimeFrom"); err != nil {
+			if m.EventTimeFrom, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "EventTimeFrom"); err != nil {
 				return err
 			}
-			m.EventTimeFrom = int64(varint)
 		case 11:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "EventTimeTo"); err != nil {
+			if m.EventTimeTo, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "EventTimeTo"); err != nil {
 				return err
 			}
-			m.EventTimeTo = int64(varint)
 		case 12:
 			var v int
 			var varint uint64
@@ -3375,17 +3222,13 @@ func (m *PageRequest) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 16:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Limit"); err != nil {
+			if m.Limit, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Limit"); err != nil {
 				return err
 			}
-			m.Limit = uint32(varint)
 		case 17:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Version"); err != nil {
+			if m.Version, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Version"); err != nil {
 				return err
 			}
-			m.Version = uint32(varint)
 		case 18:
 			var v int
 			var varint uint64
@@ -3743,27 +3586,13 @@ func (m *AppEvents) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "App"); err != nil {
+			if m.App, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "App"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.App = stringValue
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Type"); err != nil {
+			if m.Type, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Type"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Type = stringValue
-			iNdEx = postIndex
 		case 3:
 			var v int
 			var varint uint64
@@ -3773,29 +3602,21 @@ func (m *AppEvents) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Marks = bool(v != 0)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "EventTimeFrom"); err != nil {
+			if m.EventTimeFrom, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "EventTimeFrom"); err != nil {
 				return err
 			}
-			m.EventTimeFrom = int64(varint)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "EventTimeTo"); err != nil {
+			if m.EventTimeTo, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "EventTimeTo"); err != nil {
 				return err
 			}
-			m.EventTimeTo = int64(varint)
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "TimeFrom"); err != nil {
+			if m.TimeFrom, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "TimeFrom"); err != nil {
 				return err
 			}
-			m.TimeFrom = int64(varint)
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "TimeTo"); err != nil {
+			if m.TimeTo, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "TimeTo"); err != nil {
 				return err
 			}
-			m.TimeTo = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3847,23 +3668,17 @@ func (m *Cursor) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			m.Key = dAtA[iNdEx:postIndex]
 			iNdEx = postIndex
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Index"); err != nil {
+			if m.Index, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Index"); err != nil {
 				return err
 			}
-			m.Index = uint64(varint)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Data"); err != nil {
+			if m.Data, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Data"); err != nil {
 				return err
 			}
-			m.Data = uint64(varint)
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "End"); err != nil {
+			if m.End, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "End"); err != nil {
 				return err
 			}
-			m.End = uint64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3915,11 +3730,9 @@ func (m *Page) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Done = bool(v != 0)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ExpiredBefore"); err != nil {
+			if m.ExpiredBefore, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "ExpiredBefore"); err != nil {
 				return err
 			}
-			m.ExpiredBefore = int64(varint)
 		case 5:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Groups"); err != nil {
@@ -3956,16 +3769,9 @@ func (m *Grouping) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Event"); err != nil {
+			if m.Event, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Event"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Event = stringValue
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Terms"); err != nil {
@@ -3991,11 +3797,9 @@ func (m *Grouping) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			m.SeparateIds = dAtA[iNdEx:postIndex]
 			iNdEx = postIndex
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "SeparateThrough"); err != nil {
+			if m.SeparateThrough, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "SeparateThrough"); err != nil {
 				return err
 			}
-			m.SeparateThrough = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -4121,23 +3925,17 @@ func (m *Input) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Source"); err != nil {
+			if m.Source, iNdEx, err = decode.Int[Source](dAtA, iNdEx, wireType, "Source"); err != nil {
 				return err
 			}
-			m.Source = Source(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Number"); err != nil {
+			if m.Number, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Number"); err != nil {
 				return err
 			}
-			m.Number = uint32(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Type"); err != nil {
+			if m.Type, iNdEx, err = decode.Int[int32](dAtA, iNdEx, wireType, "Type"); err != nil {
 				return err
 			}
-			m.Type = int32(varint)
 		case 4:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Paths"); err != nil {
@@ -4157,16 +3955,9 @@ func (m *Input) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			v = int(varint)
 			m.Trims = bool(v != 0)
 		case 6:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Model"); err != nil {
+			if m.Model, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Model"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Model = stringValue
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -4470,22 +4261,13 @@ func (m *ReplaceRequest) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Kind"); err != nil {
+			if m.Kind, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Kind"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Kind = stringValue
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Version"); err != nil {
+			if m.Version, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Version"); err != nil {
 				return err
 			}
-			m.Version = uint32(varint)
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "States"); err != nil {
@@ -4520,28 +4302,17 @@ func (m *RebuiltState) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Key"); err != nil {
+			if m.Key, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Key"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Key = stringValue
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Seq"); err != nil {
+			if m.Seq, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Seq"); err != nil {
 				return err
 			}
-			m.Seq = uint64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Index"); err != nil {
+			if m.Index, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Index"); err != nil {
 				return err
 			}
-			m.Index = uint64(varint)
 		case 4:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "State"); err != nil {
@@ -4606,22 +4377,13 @@ func (m *ReplaceResult) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Outcome"); err != nil {
+			if m.Outcome, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Outcome"); err != nil {
 				return err
 			}
-			m.Outcome = uint32(varint)
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Reason"); err != nil {
+			if m.Reason, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Reason"); err != nil {
 				return err
 			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Reason = stringValue
-			iNdEx = postIndex
 		case 3:
 			var v int
 			var varint uint64

@@ -415,11 +415,7 @@ func (m *Shipment) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Retried {
 		i--
-		if m.Retried {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x1
 		i--
@@ -799,19 +795,13 @@ func (m *Booked) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Lane"); err != nil {
+			if m.Lane, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Lane"); err != nil {
 				return err
 			}
-			m.Lane = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Route"); err != nil {
+			if m.Route, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Route"); err != nil {
 				return err
 			}
-			m.Route = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Promised"); err != nil {
@@ -848,12 +838,9 @@ func (m *Rerouted) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Route"); err != nil {
+			if m.Route, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Route"); err != nil {
 				return err
 			}
-			m.Route = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -878,12 +865,9 @@ func (m *Scanned) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Location"); err != nil {
+			if m.Location, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Location"); err != nil {
 				return err
 			}
-			m.Location = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -901,7 +885,7 @@ func (m *Delivered) UnmarshalVT(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "Delivered")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "Delivered")
 		if err != nil {
 			return err
 		}
@@ -924,7 +908,7 @@ func (m *Canceled) UnmarshalVT(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "Canceled")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "Canceled")
 		if err != nil {
 			return err
 		}
@@ -947,7 +931,7 @@ func (m *CheckDeadline) UnmarshalVT(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "CheckDeadline")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "CheckDeadline")
 		if err != nil {
 			return err
 		}
@@ -970,7 +954,7 @@ func (m *Reestimate) UnmarshalVT(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "Reestimate")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "Reestimate")
 		if err != nil {
 			return err
 		}
@@ -1000,11 +984,9 @@ func (m *Delayed) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Delay"); err != nil {
+			if m.Delay, iNdEx, err = decode.Int[Delay](dAtA, iNdEx, wireType, "Delay"); err != nil {
 				return err
 			}
-			m.Delay = Delay(varint)
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Deadline"); err != nil {
@@ -1030,12 +1012,9 @@ func (m *Delayed) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Location"); err != nil {
+			if m.Location, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Location"); err != nil {
 				return err
 			}
-			m.Location = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1053,7 +1032,7 @@ func (m *Track) UnmarshalVT(dAtA []byte) (err error) {
 	iNdEx := 0
 	for iNdEx < l {
 		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "Track")
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "Track")
 		if err != nil {
 			return err
 		}
@@ -1083,12 +1062,9 @@ func (m *Scan) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Location"); err != nil {
+			if m.Location, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Location"); err != nil {
 				return err
 			}
-			m.Location = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Time"); err != nil {
@@ -1125,25 +1101,17 @@ func (m *Shipment) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Status"); err != nil {
+			if m.Status, iNdEx, err = decode.Int[Status](dAtA, iNdEx, wireType, "Status"); err != nil {
 				return err
 			}
-			m.Status = Status(varint)
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Lane"); err != nil {
+			if m.Lane, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Lane"); err != nil {
 				return err
 			}
-			m.Lane = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Route"); err != nil {
+			if m.Route, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Route"); err != nil {
 				return err
 			}
-			m.Route = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Booked"); err != nil {
@@ -1227,11 +1195,9 @@ func (m *Shipment) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 11:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Delay"); err != nil {
+			if m.Delay, iNdEx, err = decode.Int[Delay](dAtA, iNdEx, wireType, "Delay"); err != nil {
 				return err
 			}
-			m.Delay = Delay(varint)
 		case 12:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Suggestion"); err != nil {
@@ -1245,18 +1211,13 @@ func (m *Shipment) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 13:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Reminder"); err != nil {
+			if m.Reminder, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Reminder"); err != nil {
 				return err
 			}
-			m.Reminder = uint64(varint)
 		case 14:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "BookedRoute"); err != nil {
+			if m.BookedRoute, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "BookedRoute"); err != nil {
 				return err
 			}
-			m.BookedRoute = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 15:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Rerouted"); err != nil {

@@ -67,11 +67,7 @@ func (m *Ensemble) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.SinglePrecision {
 		i--
-		if m.SinglePrecision {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x50
 	}
@@ -377,11 +373,9 @@ func (m *Ensemble) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Transform"); err != nil {
+			if m.Transform, iNdEx, err = decode.Int[Transform](dAtA, iNdEx, wireType, "Transform"); err != nil {
 				return err
 			}
-			m.Transform = Transform(varint)
 		case 3:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "Bias")
@@ -649,12 +643,9 @@ func (m *Input) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Name"); err != nil {
+			if m.Name, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Name"); err != nil {
 				return err
 			}
-			m.Name = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Categories"); err != nil {

@@ -364,11 +364,7 @@ func (m *User) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.LikesTracked {
 		i--
-		if m.LikesTracked {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x1
 		i--
@@ -680,11 +676,7 @@ func (m *Recommend) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.IncludeSeen {
 		i--
-		if m.IncludeSeen {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x20
 	}
@@ -1148,18 +1140,13 @@ func (m *Rated) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Product"); err != nil {
+			if m.Product, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Product"); err != nil {
 				return err
 			}
-			m.Product = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "HalfStars"); err != nil {
+			if m.HalfStars, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "HalfStars"); err != nil {
 				return err
 			}
-			m.HalfStars = uint32(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1184,12 +1171,9 @@ func (m *Viewed) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Product"); err != nil {
+			if m.Product, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Product"); err != nil {
 				return err
 			}
-			m.Product = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1214,12 +1198,9 @@ func (m *Purchased) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Product"); err != nil {
+			if m.Product, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Product"); err != nil {
 				return err
 			}
-			m.Product = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1244,12 +1225,9 @@ func (m *Unrated) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Product"); err != nil {
+			if m.Product, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Product"); err != nil {
 				return err
 			}
-			m.Product = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1274,12 +1252,9 @@ func (m *Hidden) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Product"); err != nil {
+			if m.Product, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Product"); err != nil {
 				return err
 			}
-			m.Product = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1304,12 +1279,9 @@ func (m *Unhidden) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Product"); err != nil {
+			if m.Product, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Product"); err != nil {
 				return err
 			}
-			m.Product = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1334,12 +1306,9 @@ func (m *Suggested) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Product"); err != nil {
+			if m.Product, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Product"); err != nil {
 				return err
 			}
-			m.Product = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Others"); err != nil {
@@ -1408,53 +1377,37 @@ func (m *User) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Count"); err != nil {
+			if m.Count, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Count"); err != nil {
 				return err
 			}
-			m.Count = uint64(varint)
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "HalfStars"); err != nil {
+			if m.HalfStars, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "HalfStars"); err != nil {
 				return err
 			}
-			m.HalfStars = uint64(varint)
 		case 3:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ChangedCount"); err != nil {
+			if m.ChangedCount, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "ChangedCount"); err != nil {
 				return err
 			}
-			m.ChangedCount = uint64(varint)
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "OutdatedCount"); err != nil {
+			if m.OutdatedCount, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "OutdatedCount"); err != nil {
 				return err
 			}
-			m.OutdatedCount = uint64(varint)
 		case 5:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ViewCount"); err != nil {
+			if m.ViewCount, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "ViewCount"); err != nil {
 				return err
 			}
-			m.ViewCount = uint64(varint)
 		case 6:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "InterestCount"); err != nil {
+			if m.InterestCount, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "InterestCount"); err != nil {
 				return err
 			}
-			m.InterestCount = uint64(varint)
 		case 7:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "FirstAtMicros"); err != nil {
+			if m.FirstAtMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "FirstAtMicros"); err != nil {
 				return err
 			}
-			m.FirstAtMicros = int64(varint)
 		case 8:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "LastAtMicros"); err != nil {
+			if m.LastAtMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "LastAtMicros"); err != nil {
 				return err
 			}
-			m.LastAtMicros = int64(varint)
 		case 9:
 			if wireType == 1 {
 				var v uint64
@@ -1784,11 +1737,9 @@ func (m *User) UnmarshalVT(dAtA []byte) (err error) {
 			m.Hidden = append(m.Hidden, string(dAtA[iNdEx:postIndex]))
 			iNdEx = postIndex
 		case 24:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "PurchaseCount"); err != nil {
+			if m.PurchaseCount, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "PurchaseCount"); err != nil {
 				return err
 			}
-			m.PurchaseCount = uint64(varint)
 		case 25:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Habits"); err != nil {
@@ -1800,11 +1751,9 @@ func (m *User) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			iNdEx = postIndex
 		case 26:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ActiveAtMicros"); err != nil {
+			if m.ActiveAtMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "ActiveAtMicros"); err != nil {
 				return err
 			}
-			m.ActiveAtMicros = int64(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1829,18 +1778,13 @@ func (m *Habit) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Product"); err != nil {
+			if m.Product, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Product"); err != nil {
 				return err
 			}
-			m.Product = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Count"); err != nil {
+			if m.Count, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Count"); err != nil {
 				return err
 			}
-			m.Count = uint64(varint)
 		case 3:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "AtMicros")
@@ -1852,11 +1796,9 @@ func (m *Habit) UnmarshalVT(dAtA []byte) (err error) {
 			m.AtMicros = int64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
 			iNdEx += 8
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Action"); err != nil {
+			if m.Action, iNdEx, err = decode.Int[Action](dAtA, iNdEx, wireType, "Action"); err != nil {
 				return err
 			}
-			m.Action = Action(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1881,18 +1823,13 @@ func (m *Recommend) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Limit"); err != nil {
+			if m.Limit, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Limit"); err != nil {
 				return err
 			}
-			m.Limit = uint32(varint)
 		case 2:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Category"); err != nil {
+			if m.Category, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Category"); err != nil {
 				return err
 			}
-			m.Category = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 3:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Exclude"); err != nil {
@@ -1965,31 +1902,21 @@ func (m *Recommendation) UnmarshalVT(dAtA []byte) (err error) {
 		iNdEx = next
 		switch fieldNum {
 		case 1:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Product"); err != nil {
+			if m.Product, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Product"); err != nil {
 				return err
 			}
-			m.Product = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 2:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Score"); err != nil {
+			if m.Score, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Score"); err != nil {
 				return err
 			}
-			m.Score = uint32(varint)
 		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Because"); err != nil {
+			if m.Because, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Because"); err != nil {
 				return err
 			}
-			m.Because = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 4:
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Reason"); err != nil {
+			if m.Reason, iNdEx, err = decode.Int[Reason](dAtA, iNdEx, wireType, "Reason"); err != nil {
 				return err
 			}
-			m.Reason = Reason(varint)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
