@@ -292,7 +292,8 @@ var storedEventRules = []struct {
 }{
 	{`PB\.(Routing|Recheck)\b`, "read stored events with package eventlog", nil,
 		// The kinds write the records, and the simulation's checker must not share the reader's mistakes.
-		[]string{"apps/stored/eventlog", "grains/app", "grains/app/decided", "test/sim"}},
+		[]string{"apps/stored/eventlog", "grains/app", "grains/app/decided", "grains/app/kinds/casekind",
+			"grains/app/kinds/entitykind", "test/sim"}},
 	{`PB\.(Event|Ranked|RetractEvent)\{\}`, "use package wire or eventlog", queries, nil},
 	{`pbwire\.(Bytes|Fixed64|Bool)\(`, "add a function to package wire", queries,
 		[]string{"cluster/history/scan/extract.go"}}, // it reads an Any

@@ -21,7 +21,7 @@ import (
 	"github.com/granary-dev/granary/cli/supervise"
 	"github.com/granary-dev/granary/gateway"
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds"
 	"github.com/granary-dev/granary/grains/system/importlog"
 	"github.com/granary-dev/granary/grains/system/keyring"
 	"github.com/granary-dev/granary/grains/system/queue"
@@ -35,12 +35,12 @@ import (
 
 // Main runs the command line of the process with these kinds, and ends the process with its exit code. Two kinds of one
 // name, or one that is not well defined, are told in a line, with exit code 2.
-func Main(kinds ...*grains.Definition) {
+func Main(own ...*grains.Definition) {
 	if os.Getenv("GOGC") == "" {
 		paceGC()
 	}
-	kinds = slices.Concat(kinds, queue.Kinds(), app.Kinds())
-	catalog, err := grains.NewCatalog(append(slices.Clip(kinds), importlog.Kind.MustDefine(), keyring.Kind.MustDefine(),
+	all := slices.Concat(own, queue.Kinds(), kinds.All())
+	catalog, err := grains.NewCatalog(append(slices.Clip(all), importlog.Kind.MustDefine(), keyring.Kind.MustDefine(),
 		retention.Kind.MustDefine())...)
 	if err != nil {
 		fmt.Fprintf(os.Stderr, "error: invalid kind definitions: %v\n", err)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/granary-dev/granary/apps/revise/erase"
 	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds/casekind"
 )
 
 // corrected returns an app whose shops have some features, with pairs of old and new texts replaced.
@@ -196,7 +197,7 @@ func TestRemnantEnds(t *testing.T) {
 	for name, end := range map[string]func(*rig){
 		"with its last entity": func(r *rig) { r.erase("shop", "x") },
 		"by age": func(r *rig) {
-			r.ahead.Add(int64(app.RemnantAge))
+			r.ahead.Add(int64(casekind.RemnantAge))
 			r.sendApart("sale", saleOf(2, "bob", "y", 1))
 			time.Sleep(time.Minute)
 		},

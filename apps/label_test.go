@@ -20,6 +20,7 @@ import (
 	"github.com/granary-dev/granary/cluster/routing/shardcall"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds/backfillkind"
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/persistence"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -428,7 +429,7 @@ func TestDeletingAnOwnerDeletesItsCases(t *testing.T) {
 		r.apply(labelled(""))
 		deleted := false
 		for _, p := range r.parts() {
-			if first, last := app.PartRange(r.app().State.Backfill, p.Index); owns(first, last, "a/card/eve") {
+			if first, last := backfillkind.PartRange(r.app().State.Backfill, p.Index); owns(first, last, "a/card/eve") {
 				r.must(r.run(p, at(1, func() { deleted = r.delete("card", "eve") })))
 			}
 		}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/granary-dev/granary/apps/analyze/monitor"
 	"github.com/granary-dev/granary/apps/registry"
-	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds/trainerkind"
 	"github.com/granary-dev/granary/internal/problem"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -146,7 +146,7 @@ func TestLateLabelsGetTheNewInputs(t *testing.T) {
 		r.change(burstApp("n: {count: sale, over: 90m}"))
 		usable := func() int {
 			s := r.trainer()
-			return len(app.Selector(s).OnlyUsable(s.Sample.Frauds))
+			return len(trainerkind.Selector(s).OnlyUsable(s.Sample.Frauds))
 		}
 		before := usable()
 		r.sendAs("fraud_label", true, labels...)

@@ -6,7 +6,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/cluster/routing/answer"
-	"github.com/granary-dev/granary/grains/app/actor"
+	"github.com/granary-dev/granary/grains/app"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
 	"github.com/granary-dev/granary/query/sql"
@@ -46,22 +46,22 @@ func TestAnAppsRolesCoverItsActors(t *testing.T) {
 	}
 	listings := func(prefix string) []request {
 		return []request{
-			{"GrainService/List", &v1.ListRequest{Kind: actor.Kind, Prefix: prefix}},
-			{"GrainService/ListReminders", &v1.ListRemindersRequest{Kind: actor.Kind, Prefix: prefix}},
-			{"DeadLetterService/List", &v1.DeadLetterServiceListRequest{Kind: actor.Kind, Prefix: prefix}},
+			{"GrainService/List", &v1.ListRequest{Kind: app.ActorKind, Prefix: prefix}},
+			{"GrainService/ListReminders", &v1.ListRemindersRequest{Kind: app.ActorKind, Prefix: prefix}},
+			{"DeadLetterService/List", &v1.DeadLetterServiceListRequest{Kind: app.ActorKind, Prefix: prefix}},
 			{"StreamService/Subscribe", &v1.SubscribeRequest{KeyPrefix: prefix,
-				Source: &v1.SubscribeRequest_Kind{Kind: actor.Kind}}},
+				Source: &v1.SubscribeRequest_Kind{Kind: app.ActorKind}}},
 			{"StreamService/Subscribe", &v1.SubscribeRequest{KeyPrefix: prefix,
-				Source: &v1.SubscribeRequest_Stream{Stream: actor.Stream}}},
+				Source: &v1.SubscribeRequest_Stream{Stream: app.ActorStream}}},
 		}
 	}
 	for _, r := range append(listings("bank/"),
 		request{"GrainService/Get", &v1.GetRequest{Grain: ada}},
 		request{"GrainService/History", &v1.HistoryRequest{Grain: ada}},
-		request{"GrainService/ListReminders", &v1.ListRemindersRequest{Kind: actor.Kind, Key: "bank/box/ada"}},
+		request{"GrainService/ListReminders", &v1.ListRemindersRequest{Kind: app.ActorKind, Key: "bank/box/ada"}},
 		request{"DeadLetterService/Get", &v1.DeadLetterServiceGetRequest{Grain: ada, Seq: letters[0].Seq}},
 		request{"/granary.messaging.v1.SubscriptionService/CreateSubscription",
-			&pb.CreateSubscriptionRequest{Subscription: &pb.Subscription{Name: "s", Stream: actor.Stream + "/bank"}}},
+			&pb.CreateSubscriptionRequest{Subscription: &pb.Subscription{Name: "s", Stream: app.ActorStream + "/bank"}}},
 	) {
 		stranger.expect(denied, r.path, r.message)
 		reader.expect("", r.path, r.message)
@@ -87,8 +87,8 @@ func TestAnAppsRolesCoverItsActors(t *testing.T) {
 func TestActorsTakeNoGenericEvents(t *testing.T) {
 	s, _ := startBoxes(t)
 	for _, c := range []struct{ kind, key, event, reason string }{
-		{actor.Kind, "bank/box/ada", "Call", answer.ReservedKind},
-		{actor.OutletKind, "bank/0", "ActorMessage", answer.UnknownKind},
+		{app.ActorKind, "bank/box/ada", "Call", answer.ReservedKind},
+		{app.OutletKind, "bank/0", "ActorMessage", answer.UnknownKind},
 	} {
 		event := &v1.Event{Grain: c.kind + "/" + c.key, Type: c.event, Payload: &v1.Event_Protobuf{}}
 		res, err := v1.NewEventServiceClient(s.admin.conn).Publish(t.Context(),
@@ -98,11 +98,11 @@ func TestActorsTakeNoGenericEvents(t *testing.T) {
 		}
 		s.admin.expect(c.reason, "EventService/Ask", &v1.AskRequest{Event: event})
 		s.admin.expect(answer.UnknownKind, "/granary.messaging.v1.SubscriptionService/CreateSubscription",
-			&pb.CreateSubscriptionRequest{Subscription: &pb.Subscription{Name: "s", Stream: actor.Stream,
+			&pb.CreateSubscriptionRequest{Subscription: &pb.Subscription{Name: "s", Stream: app.ActorStream,
 				Push: &pb.Subscription_Kind{Kind: &pb.KindSink{Kind: c.kind, Type: c.event}}}})
 	}
 	if f := s.admin.call("/granary.messaging.v1.TopicService/CreateTopic", // a view needs a topic too
-		&pb.CreateTopicRequest{Topic: &pb.Topic{Name: actor.Stream}}); f.code == 0 {
+		&pb.CreateTopicRequest{Topic: &pb.Topic{Name: app.ActorStream}}); f.code == 0 {
 		t.Error("a topic has taken the name of the actors' stream")
 	}
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/gateway/api"
 	"github.com/granary-dev/granary/gateway/api/app"
-	"github.com/granary-dev/granary/grains/app/actor"
+	"github.com/granary-dev/granary/grains/app/kinds/actorkind"
 	"github.com/granary-dev/granary/grains/app/spec"
 	"github.com/granary-dev/granary/internal/auth"
 	"github.com/granary-dev/granary/internal/excerpt"
@@ -158,7 +158,7 @@ func (pub *publisher) callActor(ctx context.Context, req *appv1.CallActorRequest
 	api.AllowTime(ctx, defaultWait)
 	ctx, cancel := context.WithTimeout(ctx, defaultWait)
 	defer cancel()
-	key := flow.Key{Grain: actor.Prefix(req.App, req.Actor) + req.Key, Name: req.Actor, Actor: true}
+	key := flow.Key{Grain: actorkind.Prefix(req.App, req.Actor) + req.Key, Name: req.Actor, Actor: true}
 	ticket, refusal := pub.admitCall(ctx, nil, 1, cost, key)
 	if refusal != nil {
 		return nil, refusal

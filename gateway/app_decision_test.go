@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
@@ -122,7 +123,7 @@ func TestListChangesAreAudited(t *testing.T) {
 
 func TestNoMethodReachesTheHelpersOfApps(t *testing.T) {
 	s := startDecidingApps(t)
-	for _, kind := range app.Kinds() {
+	for _, kind := range kinds.All() {
 		for path := range apiMethods() {
 			req := requestAbout(path, kind.Name+"/a/visit/0")
 			if !app.HoldsUserData(kind.Name) && strings.Contains(fmt.Sprint(req), kind.Name) && path != streamPath &&

@@ -30,7 +30,6 @@ import (
 	"github.com/granary-dev/granary/cluster/telemetry/overview"
 	"github.com/granary-dev/granary/gateway"
 	"github.com/granary-dev/granary/grains/app"
-	"github.com/granary-dev/granary/grains/app/actor"
 	"github.com/granary-dev/granary/internal/clusterversion"
 	"github.com/granary-dev/granary/persistence/retention"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -82,7 +81,7 @@ func TestEveryProblemHasAnAudience(t *testing.T) {
 // troubled is a cluster in which both apps have every problem, and every other report names otherApp and its key.
 type troubled struct{ town }
 
-const otherGrain = actor.Kind + "/" + otherApp + "/box/" + otherKey
+const otherGrain = app.ActorKind + "/" + otherApp + "/box/" + otherKey
 
 func (troubled) View() *overview.View {
 	var all overview.Problems
@@ -212,8 +211,8 @@ func requestsAbout(name string) []fields {
 	return []fields{
 		base,
 		prefixed.with(fields{"kind": app.EntityKind, "grain": app.EntityKind + "/" + name + "/user/" + ownKey}),
-		prefixed.with(fields{"kind": actor.Kind, "grain": actor.Kind + "/" + name + "/box/" + ownKey}),
-		prefixed.with(fields{"stream": actor.Stream}),
+		prefixed.with(fields{"kind": app.ActorKind, "grain": app.ActorKind + "/" + name + "/box/" + ownKey}),
+		prefixed.with(fields{"stream": app.ActorStream}),
 		prefixed.with(fields{"stream": "app.decisions"}),
 		{"stream": "app.decisions/" + name, "name": "of-" + ownApp, "subscription": "of-" + ownApp},
 	}
@@ -302,13 +301,13 @@ func TestAReaderOfOneAppLearnsNothingOfAnother(t *testing.T) {
 	admin.expect("", sqlv1.ViewService_CreateView_FullMethodName, &sqlv1.CreateViewRequest{View: "totals",
 		Query: &sqlv1.ContinuousQuery{Sql: "SELECT user FROM " + otherApp + "_order"}})
 	requests := []fields{
-		{}, {"kind": app.EntityKind}, {"kind": actor.Kind}, {"stream": actor.Stream}, {"stream": "app.decisions"},
+		{}, {"kind": app.EntityKind}, {"kind": app.ActorKind}, {"stream": app.ActorStream}, {"stream": "app.decisions"},
 		{"view": "totals", "stream": "totals", "sql": "SELECT * FROM totals"},
 		{"app": "vaul", "table": "vaul_order", "sql": "SELECT * FROM vaul_order"}, // an error may suggest a similar name
 	}
 	for _, sub := range []*pb.Subscription{
 		{Name: "decisions", Stream: "app.decisions/" + otherApp, Features: true},
-		{Name: "messages", Stream: actor.Stream + "/" + otherApp},
+		{Name: "messages", Stream: app.ActorStream + "/" + otherApp},
 		{Name: "feed", Stream: "t", Push: &pb.Subscription_Kind{Kind: &pb.KindSink{App: otherApp, Type: "order"}}},
 	} {
 		admin.expect("", createSubscription, &pb.CreateSubscriptionRequest{Subscription: sub})

@@ -27,7 +27,7 @@ import (
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway"
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds"
 	"github.com/granary-dev/granary/grains/catalog"
 	"github.com/granary-dev/granary/grains/system/importlog"
 	"github.com/granary-dev/granary/grains/system/keyring"
@@ -89,7 +89,7 @@ func startSecured(t *testing.T, extra ...*grains.Definition) *secured {
 	s.catalog = orPanic(grains.NewCatalog(
 		append(catalog.Definitions(), importlog.Kind.MustDefine(), keyring.Kind.MustDefine(),
 			retention.Kind.MustDefine())...))
-	s.catalog = orPanic(grains.NewCatalog(slices.Concat(app.Kinds(), queue.Kinds(), s.catalog.Kinds(), extra)...))
+	s.catalog = orPanic(grains.NewCatalog(slices.Concat(kinds.All(), queue.Kinds(), s.catalog.Kinds(), extra)...))
 	if err := certs.Init(s.dir, []string{"127.0.0.1"}, 100*time.Hour); err != nil {
 		t.Fatal(err)
 	}

@@ -27,7 +27,7 @@ import (
 	"github.com/granary-dev/granary/gateway/api/grain"
 	"github.com/granary-dev/granary/gateway/api/render"
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/grains/app/actor"
+	"github.com/granary-dev/granary/grains/app"
 	"github.com/granary-dev/granary/internal/entry"
 	"github.com/granary-dev/granary/internal/retry"
 	"github.com/granary-dev/granary/messaging/broker"
@@ -149,9 +149,9 @@ func (subs *subscriptions) subscriptionConfig(
 	if refusal := api.CheckPrefix("key_prefix", cfg.Prefix); refusal != nil {
 		return nil, refusal
 	}
-	if _, rest, _ := strings.Cut(cfg.Prefix, "/"); cfg.Stream == actor.Stream && rest != "" { // it would select outlets
+	if _, rest, _ := strings.Cut(cfg.Prefix, "/"); cfg.Stream == app.ActorStream && rest != "" { // it would select outlets
 		return nil, answer.Invalid(answer.InvalidPrefix, "key_prefix",
-			"can only select an app of %s, as APP/; to select actors, create a subscription with a filter", actor.Stream)
+			"can only select an app of %s, as APP/; to select actors, create a subscription with a filter", app.ActorStream)
 	}
 	if cfg.Types, refusal = wantedTypes(kind, req.GetTypes()); refusal != nil {
 		return nil, refusal

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/granary-dev/granary/cluster/routing/answer"
-	"github.com/granary-dev/granary/grains/app/actor"
+	"github.com/granary-dev/granary/grains/app"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	"github.com/granary-dev/granary/test/testkit"
 )
@@ -46,7 +46,7 @@ def add(ctx, again = 0):
 	}
 	c.expect(state("ada"), `{"n":1}`)
 	c.must(errorOf(service.DeleteActor(t.Context(), &appv1.DeleteActorRequest{App: "lab", Actor: "tally", Key: "bob"})))
-	if slices.Contains(c.storedKeys(actor.Kind), "lab/tally/bob") {
+	if slices.Contains(c.storedKeys(app.ActorKind), "lab/tally/bob") {
 		t.Error("the deleted actor is still stored")
 	}
 	c.jump(2 * oneDay)

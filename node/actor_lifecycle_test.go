@@ -16,7 +16,8 @@ import (
 	"github.com/granary-dev/granary/cluster/replication/reserve"
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/grains/app/actor"
+	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds/actorkind"
 	"github.com/granary-dev/granary/persistence/retention"
 	actorv1 "github.com/granary-dev/granary/proto/granary/actor/v1"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -85,7 +86,8 @@ func (c appCluster) countRows(source scan.Source, name, prefix string) (rows int
 // histories returns the numbers of records of an app's actors and of its outlets.
 func (c appCluster) histories(name string) string {
 	c.t.Helper()
-	return fmt.Sprint(c.countRows(scan.Events, actor.Kind, name+"/"), c.countRows(scan.Events, actor.OutletKind, name+"/"))
+	return fmt.Sprint(c.countRows(scan.Events, app.ActorKind, name+"/"),
+		c.countRows(scan.Events, app.OutletKind, name+"/"))
 }
 
 func (c appCluster) pullTexts(subscription string) string {
@@ -104,7 +106,7 @@ func TestAnAppsPolicyExpiresItsActorsHistoryAndMessages(t *testing.T) {
 	c := newAppCluster(t, 1, nil)
 	for _, name := range []string{"short", "short2"} {
 		c.applyRelays(name, "")
-		c.subscribe(name, actor.Stream+"/"+name, "")
+		c.subscribe(name, app.ActorStream+"/"+name, "")
 		c.say(name, "ada", "old")
 	}
 	c.setPolicy(&retention.Policy{App: "short", MaxAge: durationpb.New(time.Hour)})
@@ -138,10 +140,10 @@ func TestMessagesOutliveTheirActors(t *testing.T) {
 	c.pass(31 * oneDay)
 	testkit.Eventually(t, "the erasure of all actors", func() bool {
 		c.compact()
-		return len(c.storedKeys(actor.Kind)) == 0
+		return len(c.storedKeys(app.ActorKind)) == 0
 	})
 	c.compact()
-	c.subscribe("late", actor.Stream+"/pay", "")
+	c.subscribe("late", app.ActorStream+"/pay", "")
 	c.expect(c.pullTexts("late"), `["closed" "deleted" "idle"]`)
 	c.stopAndVerify()
 }
@@ -154,19 +156,19 @@ func TestDeletingAnAppStopsItsBusyActors(t *testing.T) {
 	c.say("pay", "ada", "second")
 	c.say("payments", "ada", "kept")
 	c.callRelay("pay", "eve", "churn", "")
-	testkit.Eventually(t, "the calls", func() bool { return len(c.storedKeys(actor.Kind)) == 10 })
+	testkit.Eventually(t, "the calls", func() bool { return len(c.storedKeys(app.ActorKind)) == 10 })
 	c.remove("pay")
 	c.awaitGone("pay")
 	c.expect(fmt.Sprint(c.keysOf("pay")), "[]")
 	reminders, err := granaryv1.NewGrainServiceClient(c.conn).ListReminders(t.Context(),
-		&granaryv1.ListRemindersRequest{Kind: actor.Kind})
+		&granaryv1.ListRemindersRequest{Kind: app.ActorKind})
 	c.must(err)
 	c.expect(fmt.Sprint(reminders.Reminders), "[]")
 
 	c.applyRelays("pay", "")
 	c.expect(c.say("pay", "ada", "second"), "1") // its idempotency key is new to this app
 	c.expect(c.say("pay", "ada", "second"), "1")
-	c.subscribe("all", actor.Stream, "")
+	c.subscribe("all", app.ActorStream, "")
 	c.expect(c.pullTexts("all"), `["kept" "second"]`)
 	c.expect(c.histories("pay"), "1 1")
 	c.stopAndVerify()
@@ -182,7 +184,7 @@ func TestVerifyAcceptsALongChainOfCalls(t *testing.T) {
 
 func TestASuspendedActorCanBeDeleted(t *testing.T) {
 	var broken atomic.Bool
-	fragile := grains.Kind[*actorv1.Actor]{Name: actor.Kind, Version: 1, Handlers: grains.Handlers[*actorv1.Actor]{
+	fragile := grains.Kind[*actorv1.Actor]{Name: app.ActorKind, Version: 1, Handlers: grains.Handlers[*actorv1.Actor]{
 		grains.On(func(*grains.Turn, *actorv1.Actor, *actorv1.Erase) error { return errors.New("it is not suspended") }),
 		grains.On(func(*grains.Turn, *actorv1.Actor, *actorv1.Wake) error {
 			if broken.Load() {
@@ -191,7 +193,7 @@ func TestASuspendedActorCanBeDeleted(t *testing.T) {
 			return nil
 		})}}.MustDefine()
 	c := newAppCluster(t, 1, func(o *ProcessOptions) {
-		others := o.Catalog.Without(func(kind string) bool { return kind == actor.Kind }).Kinds()
+		others := o.Catalog.Without(func(kind string) bool { return kind == app.ActorKind }).Kinds()
 		var err error
 		o.Catalog, err = grains.NewCatalog(append(slices.Clip(others), fragile)...)
 		if err != nil {
@@ -199,7 +201,7 @@ func TestASuspendedActorCanBeDeleted(t *testing.T) {
 		}
 	})
 	c.applyRelays("pay", "")
-	s, grain := c.service(), actor.Grain("pay/relay/ada")
+	s, grain := c.service(), app.ActorGrain("pay/relay/ada")
 	c.must(s.Grains.Ask(t.Context(), grain, &actorv1.Wake{}, nil))
 	broken.Store(true)
 	testkit.Eventually(t, "the suspension", func() bool { // the failure makes it replay the first event
@@ -207,11 +209,11 @@ func TestASuspendedActorCanBeDeleted(t *testing.T) {
 	})
 	c.must(errorOf(granaryv1.NewRetentionServiceClient(c.conn).DeleteGrain(t.Context(),
 		&granaryv1.DeleteGrainRequest{Grain: grain})))
-	c.expect(fmt.Sprint(c.storedKeys(actor.Kind)), "[]")
+	c.expect(fmt.Sprint(c.storedKeys(app.ActorKind)), "[]")
 }
 
 func TestErasingAnActorMayUseTheReserve(t *testing.T) {
-	kind := actor.Kinds(actor.Config{})[0]
+	kind := actorkind.Kinds(nil)[0]
 	erase, call := actors.Event{Kind: kind, Message: &actorv1.Erase{}}, actors.Event{Kind: kind, Message: &actorv1.Call{}}
 	if !reserve.Admits(&actors.Batch{Events: []actors.Event{erase}}) ||
 		reserve.Admits(&actors.Batch{Events: []actors.Event{call}}) {

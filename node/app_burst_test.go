@@ -16,6 +16,7 @@ import (
 
 	"github.com/granary-dev/granary/grains/app"
 	"github.com/granary-dev/granary/grains/app/eval"
+	"github.com/granary-dev/granary/grains/app/kinds/entitykind"
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/node/backup"
 	"github.com/granary-dev/granary/persistence/retention"
@@ -26,7 +27,7 @@ import (
 )
 
 func TestAppBurstCountsEachEventOnce(t *testing.T) {
-	c := newAppCluster(t, 3, func(o *ProcessOptions) { o.MinLookupTimeout = app.HoldFor })
+	c := newAppCluster(t, 3, func(o *ProcessOptions) { o.MinLookupTimeout = entitykind.HoldFor })
 	c.applySource("pay", `
 app: pay
 events: {payment: {fields: {id: string, card: string, shop: string}, id: id}}
@@ -58,7 +59,7 @@ decide: {payment: {entity: card, rules: [{name: testing, when: shop.all >= 3, th
 	}
 	wg.Wait()
 	// On a slow machine, holds expire or get lost with their leader. Even then, no event counts twice.
-	exact := !failed.Load() && time.Since(start) < app.HoldFor && c.sumOfTerms() == terms
+	exact := !failed.Load() && time.Since(start) < entitykind.HoldFor && c.sumOfTerms() == terms
 	slices.Sort(counts)
 	for i, n := range counts {
 		if n >= cards || exact && n != int64(i) {

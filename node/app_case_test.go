@@ -17,6 +17,7 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds"
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/node/backup"
 	"github.com/granary-dev/granary/persistence/retention"
@@ -136,7 +137,7 @@ func TestAppRemovalCoversDecisions(t *testing.T) {
 		&entityv1.ChangeLists{Name: "card", Keys: []string{"0"}, Blocked: true}, &entityv1.ListsChanged{}))
 	c.remove("pay")
 	c.awaitGone("pay")
-	for _, kind := range app.OwnedKinds() {
+	for _, kind := range kinds.Owned() {
 		c.expect(fmt.Sprint(kind, c.storedKeys(kind)), kind+"[]")
 	}
 	c.applySource("pay", decidingSource)

@@ -24,6 +24,7 @@ import (
 	"github.com/granary-dev/granary/cluster/routing/shardcall"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds"
 	"github.com/granary-dev/granary/grains/app/spec"
 	"github.com/granary-dev/granary/grains/catalog"
 	"github.com/granary-dev/granary/grains/system/queue"
@@ -42,7 +43,7 @@ func newAppCluster(t *testing.T, nodes int, tune func(*ProcessOptions)) appClust
 	c := appCluster{&aging{retaining: &retaining{archiving: newArchiving(t, nodes)}}}
 	c.shards = 2
 	c.tune = func(o *ProcessOptions) {
-		kinds, err := grains.NewCatalog(append(slices.Concat(queue.Kinds(), app.Kinds()), retention.Kind.MustDefine())...)
+		kinds, err := grains.NewCatalog(append(slices.Concat(queue.Kinds(), kinds.All()), retention.Kind.MustDefine())...)
 		c.must(err)
 		o.Catalog, o.Archive.SealAge, o.Archive.RewriteInterval, o.Now = kinds, time.Hour, oneDay, c.now
 		o.Archive.RetryInterval = 100 * time.Millisecond
@@ -138,7 +139,7 @@ func (c appCluster) service() *apps.Services {
 }
 
 func (c appCluster) keysOf(name string) (keys []string) {
-	for _, kind := range app.OwnedKinds() {
+	for _, kind := range kinds.Owned() {
 		keys = append(keys, c.storedKeys(kind)...)
 	}
 	return slices.DeleteFunc(keys, func(key string) bool { return !strings.HasPrefix(key, name+"/") })
@@ -404,7 +405,7 @@ func TestAppEntitiesRefusePublishedEvents(t *testing.T) {
 }
 
 func TestAppsAreRefusedWithoutTheirKinds(t *testing.T) {
-	full, err := grains.NewCatalog(app.Kinds()...)
+	full, err := grains.NewCatalog(kinds.All()...)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/granary-dev/granary/apps/analyze/backtest"
 	"github.com/granary-dev/granary/apps/analyze/training"
-	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds/entitykind"
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/grains/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -194,7 +194,7 @@ func TestAppBurstInBothDirections(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	exact := time.Since(start) < app.HoldFor // on a slow machine, holds expire
+	exact := time.Since(start) < entitykind.HoldFor // on a slow machine, holds expire
 	slices.Sort(counts)
 	for i, n := range counts {
 		if n >= transfers || exact && n != int64(i) {

@@ -9,6 +9,7 @@ import (
 	"github.com/granary-dev/granary/cluster/replication/lookup"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds"
 	"github.com/granary-dev/granary/internal/retry"
 )
 
@@ -39,7 +40,7 @@ func keptLookups(catalog *grains.Catalog) (roots []grains.Lookup) {
 	for _, kind := range catalog.Kinds() {
 		switch {
 		case kind.Name == app.IndexKind:
-			roots = append(roots, app.KeptLookup())
+			roots = append(roots, kinds.KeptLookup())
 		case kind.KeptKey != "":
 			roots = append(roots, grains.Lookup{Grain: grains.Ref{Kind: kind.Name, Key: kind.KeptKey}})
 		}

@@ -18,6 +18,7 @@ import (
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/account/fraud"
 	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds"
 	"github.com/granary-dev/granary/grains/catalog"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -33,7 +34,7 @@ type blocking struct{ *three }
 func newBlocking(t *testing.T) blocking {
 	t.Parallel()
 	c := blocking{newThree(t, 3, 8)}
-	kinds, err := grains.NewCatalog(slices.Concat(catalog.Builtin().Kinds(), app.Kinds())...)
+	kinds, err := grains.NewCatalog(slices.Concat(catalog.Builtin().Kinds(), kinds.All())...)
 	c.must(err)
 	c.change = func(_ int, o *ProcessOptions) { o.Catalog, o.Cluster.ReplicationFactor = kinds, 1 }
 	c.start(0, 1, 2)

@@ -12,7 +12,7 @@ import (
 
 	"github.com/granary-dev/granary/client"
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds"
 	"github.com/granary-dev/granary/grains/product"
 	"github.com/granary-dev/granary/grains/user"
 	"github.com/granary-dev/granary/node"
@@ -48,7 +48,7 @@ rank:
 // BenchmarkRank gives an app and the built-in recommender the same views of 100,000 items, on one node.
 func BenchmarkRank(b *testing.B) {
 	const items, visitors, views = 100_000, 10_000, 100_000
-	kinds, err := grains.NewCatalog(append(app.Kinds(), user.Kind.MustDefine(), product.Kind.MustDefine())...)
+	kinds, err := grains.NewCatalog(append(kinds.All(), user.Kind.MustDefine(), product.Kind.MustDefine())...)
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -17,7 +17,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds"
 	"github.com/granary-dev/granary/node"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	"github.com/granary-dev/granary/test/testkit/testnode"
@@ -71,7 +71,7 @@ type growingShop struct {
 // comes with a view, and every tenth with a stock update. The CPU is that of the process, so it includes these, the
 // client and all background work. Run it with -benchtime 1x.
 func BenchmarkRankScale(b *testing.B) {
-	kinds, err := grains.NewCatalog(app.Kinds()...)
+	kinds, err := grains.NewCatalog(kinds.All()...)
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/granary-dev/granary/cluster/routing/shardcall"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds"
 	"github.com/granary-dev/granary/grains/system/queue"
 	"github.com/granary-dev/granary/persistence/retention"
 	messagingv1 "github.com/granary-dev/granary/proto/granary/messaging/v1"
@@ -28,7 +29,7 @@ func newOutageCluster(t *testing.T) appCluster {
 	c := appCluster{&aging{retaining: &retaining{archiving: newArchiving(t, 1)}}}
 	c.shards = 32
 	c.tune = func(o *ProcessOptions) {
-		kinds, err := grains.NewCatalog(append(slices.Concat(queue.Kinds(), app.Kinds()),
+		kinds, err := grains.NewCatalog(append(slices.Concat(queue.Kinds(), kinds.All()),
 			retention.Kind.MustDefine(), retainedKind.MustDefine())...)
 		c.must(err)
 		o.Catalog, o.Archive.SealAge, o.Archive.RewriteInterval, o.Now = kinds, time.Hour, outageAge/2, c.now

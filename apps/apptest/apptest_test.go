@@ -13,6 +13,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds"
 	"github.com/granary-dev/granary/grains/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	treesv1 "github.com/granary-dev/granary/proto/granary/trees/v1"
@@ -133,13 +134,13 @@ tests:
 }
 
 func TestEveryKindRunsItsNewestVersion(t *testing.T) {
-	kinds, err := catalog(nil)
+	c, err := catalog(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, newest := range app.Kinds() {
-		kind, ok := kinds.Kind(newest.Name)
-		if newest.Name != app.LearnerKind && (!ok || kinds.ActiveVersion(kind) != newest.Version) {
+	for _, newest := range kinds.All() {
+		kind, ok := c.Kind(newest.Name)
+		if newest.Name != app.LearnerKind && (!ok || c.ActiveVersion(kind) != newest.Version) {
 			t.Errorf("%s does not run version %d", newest.Name, newest.Version)
 		}
 	}

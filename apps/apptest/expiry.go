@@ -7,7 +7,8 @@ import (
 
 	"github.com/granary-dev/granary/apps/registry"
 	"github.com/granary-dev/granary/grains/app"
-	"github.com/granary-dev/granary/grains/app/actor"
+	"github.com/granary-dev/granary/grains/app/kinds/actorkind"
+	"github.com/granary-dev/granary/grains/app/kinds/registrykind"
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/internal/entry"
 )
@@ -39,8 +40,8 @@ func newExpiry(a *registry.App) (e expiry) {
 				last: map[string]int64{}})
 		}
 	}
-	for _, declared := range app.ExpiringActors(a.State) {
-		e = append(e, &idleQueue{kind: actor.Kind, prefix: actor.Prefix(a.Active.Spec.App, declared.Name),
+	for _, declared := range registrykind.ExpiringActors(a.State) {
+		e = append(e, &idleQueue{kind: app.ActorKind, prefix: actorkind.Prefix(a.Active.Spec.App, declared.Name),
 			ttl: declared.TtlMicros, last: map[string]int64{}})
 	}
 	return e

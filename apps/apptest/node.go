@@ -15,6 +15,8 @@ import (
 	"github.com/granary-dev/granary/cluster/replication/memshard"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds"
+	"github.com/granary-dev/granary/grains/app/kinds/actorkind"
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/internal/entry"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -24,12 +26,12 @@ import (
 // maxJournalBytes bounds the memory of a test.
 const maxJournalBytes = 1 << 30
 
-var sharedKinds = sync.OnceValue(app.Kinds)
+var sharedKinds = sync.OnceValue(kinds.All)
 
 // catalog has no trainer, so that learnt models stay untrained. Its kinds of actors are new, because they count calls.
 func catalog(output func(actor, text string)) (*grains.Catalog, error) {
 	kinds := slices.Clone(sharedKinds())
-	for _, own := range app.ActorKinds(output) {
+	for _, own := range actorkind.Kinds(output) {
 		kinds[slices.IndexFunc(kinds, func(k *grains.Definition) bool { return k.Name == own.Name })] = own
 	}
 	all, err := grains.NewCatalog(kinds...)

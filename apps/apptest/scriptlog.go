@@ -4,7 +4,8 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/granary-dev/granary/grains/app/actor"
+	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds/actorkind"
 	"github.com/granary-dev/granary/grains/app/spec"
 	"github.com/granary-dev/granary/internal/entry"
 	"github.com/granary-dev/granary/internal/excerpt"
@@ -46,11 +47,11 @@ func (l *scriptLog) print(name, text string) {
 
 func (l *scriptLog) observe(r *entry.Record) {
 	switch {
-	case r.Kind != actor.Kind:
+	case r.Kind != app.ActorKind:
 	case r.Type == entry.Timer:
 		l.wakeups++
 	case r.Type == entry.DeadLetter && l.deadLetter == nil:
-		_, name, key := actor.SplitKey(string(r.Key))
+		_, name, key := actorkind.SplitKey(string(r.Key))
 		l.deadLetter = fmt.Errorf("dead letter of %s/%s: %s", name, key, r.Reason)
 	}
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds/registrykind"
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/grains/app/spec"
 	"github.com/granary-dev/granary/grains/compute/learn/trees"
@@ -91,7 +92,7 @@ func (r *Registry) ParseRequest(ctx context.Context, req *appv1.ApplyAppRequest,
 		if err != nil {
 			return "", false, err
 		}
-		newest := app.Newest(a.State)
+		newest := registrykind.Newest(a.State)
 		text, stored := spec.ScriptsOf(newest.GetSpec())[path]
 		f.warnings = append(f.warnings,
 			fmt.Sprintf("the script %q was not sent, so that of version %d is kept", path, newest.GetNumber()))
@@ -181,7 +182,7 @@ func (r *Registry) storedModel(ctx context.Context, name, path, digest string) (
 	if err != nil {
 		return "", nil, err
 	}
-	for _, m := range app.Newest(a.State).GetSpec().GetModels() {
+	for _, m := range registrykind.Newest(a.State).GetSpec().GetModels() {
 		if digest == "" && m.File == path {
 			digest = m.Digest
 		}
@@ -216,7 +217,7 @@ func (r *Registry) AddModels(ctx context.Context, f *File, applied *appv1.Spec) 
 func (r *Registry) storeModels(ctx context.Context, a *App, f *File) (entries []*pb.EntryRef, _ error) {
 	for _, digest := range slices.Sorted(maps.Keys(f.sent)) {
 		same := func(m *appv1.ModelSpec) bool { return m.Digest == digest }
-		if slices.ContainsFunc(app.Newest(a.State).GetSpec().GetModels(), same) {
+		if slices.ContainsFunc(registrykind.Newest(a.State).GetSpec().GetModels(), same) {
 			continue
 		}
 		set := &pb.SetModels{Models: []*pb.Model{{Trees: f.Models[digest]}}}

@@ -15,6 +15,7 @@ import (
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds/registrykind"
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/grains/app/spec"
 	"github.com/granary-dev/granary/grains/app/warning"
@@ -45,7 +46,7 @@ func (r *Registry) Apply(ctx context.Context, f *File, dryRun bool, author strin
 	if err != nil {
 		return nil, err
 	}
-	res, resolved := app.Outcome(a.State, e, r.Now().UnixMicro())
+	res, resolved := registrykind.Outcome(a.State, e, r.Now().UnixMicro())
 	if err := checkVersion(a, e); err != nil && !res.Unchanged {
 		return nil, err
 	}
@@ -53,7 +54,7 @@ func (r *Registry) Apply(ctx context.Context, f *File, dryRun bool, author strin
 		return nil, err
 	}
 	if r.CheckEndpoints != nil {
-		if err := r.CheckEndpoints(app.Newest(a.State).GetSpec(), parsed); err != nil {
+		if err := r.CheckEndpoints(registrykind.Newest(a.State).GetSpec(), parsed); err != nil {
 			return nil, err
 		}
 	}
@@ -65,11 +66,11 @@ func (r *Registry) Apply(ctx context.Context, f *File, dryRun bool, author strin
 		resolved.Since = a.State.Backfill.GetSince()
 	}
 	res.Changes = plan.Changes(a.State.Active.GetSpec(), resolved)
-	risks = append(risks, warning.OutcomeRisks(app.Newest(a.State).GetSpec(), parsed)...)
+	risks = append(risks, warning.OutcomeRisks(registrykind.Newest(a.State).GetSpec(), parsed)...)
 	res.Warnings, res.Risky = slices.Concat(f.warnings, warning.OfVersion(a.State, resolved), risks), len(risks) > 0
 	res.Warnings = append(res.Warnings, warning.OfExperiments(a.State.Active.GetSpec(), e.Spec)...)
 	res.Warnings = append(res.Warnings, warning.OfActors(a.State.Active.GetSpec(), e.Spec)...)
-	res.ScriptsWait = res.Backfill && !e.FixScripts && !app.SameActors(a.State.Active.GetSpec(), e.Spec)
+	res.ScriptsWait = res.Backfill && !e.FixScripts && !registrykind.SameActors(a.State.Active.GetSpec(), e.Spec)
 	if res.Unchanged && e.Salt != nil {
 		res.Warnings = append(res.Warnings, "the holdout of this version has no salt, so a sender can choose ids that are "+
 			"held out; apply any edit, such as a comment, to add one")
@@ -115,9 +116,9 @@ func (r *Registry) Apply(ctx context.Context, f *File, dryRun bool, author strin
 
 // applyEvent returns the event that applies a file.
 func applyEvent(state *pb.App, f *File) *pb.Apply {
-	newest := app.Newest(state)
+	newest := registrykind.Newest(state)
 	e := &pb.Apply{Source: f.Source, Message: f.Message, ExpectedVersion: f.Replaces, SeparateKeys: true, DateTables: true,
-		KeepTimers: len(newest.GetTimers()) > 0, FixScripts: app.FixesScripts(state, f.Source, f.Spec)}
+		KeepTimers: len(newest.GetTimers()) > 0, FixScripts: registrykind.FixesScripts(state, f.Source, f.Spec)}
 	e.Spec = plan.WithLineage(state, f.Spec)
 	e.Owners = plan.NextOwners(state, e.Spec)
 	e.Spec = plan.WithLabelPaths(state, e.Spec)
@@ -134,7 +135,7 @@ func (r *Registry) retrains(a *App, e *pb.Apply) (bool, error) {
 	if a.App == nil {
 		return false, nil
 	}
-	_, resolved := app.Outcome(a.State, e, r.Now().UnixMicro())
+	_, resolved := registrykind.Outcome(a.State, e, r.Now().UnixMicro())
 	next, err := plan.Compile(resolved.Version)
 	if err != nil {
 		return false, err
@@ -158,7 +159,7 @@ func OrderedSeries(v *plan.Version, since int64) map[uint32]string {
 }
 
 func checkVersion(a *App, e *pb.Apply) error {
-	if conflict := app.Conflict(a.State, e); conflict != "" {
+	if conflict := registrykind.Conflict(a.State, e); conflict != "" {
 		return &answer.Refusal{Code: codes.FailedPrecondition, Reason: VersionConflict, Message: conflict}
 	}
 	return nil
@@ -233,7 +234,7 @@ func (r *Registry) Status(name string, a *App) *appv1.App {
 	if len(a.Active.Actors) > 0 {
 		status.ScriptsVersion = cmp.Or(a.Active.ScriptsFrom, a.Active.Number)
 	}
-	status.NotRebuilt = app.NotRebuilt(a.State)
+	status.NotRebuilt = registrykind.NotRebuilt(a.State)
 	status.CreateTime = timestamppb.New(time.UnixMicro(a.State.Created))
 	for _, applied := range a.State.History {
 		status.History = append(status.History, summarize(applied))

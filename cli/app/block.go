@@ -15,7 +15,7 @@ import (
 	"github.com/granary-dev/granary/cli/datafile"
 	"github.com/granary-dev/granary/dataset"
 	"github.com/granary-dev/granary/dataset/tabular"
-	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds/listkind"
 	"github.com/granary-dev/granary/grains/app/spec"
 	"github.com/granary-dev/granary/grains/app/table"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -131,7 +131,7 @@ func readKeys(ctx context.Context, a *cli.App, path, name, column string, flags 
 	}
 	list := dataset.KeyList{
 		Aliases: []string{name}, Headers: []string{name, name + "id", "id", dataset.ListKeyField},
-		SkipEmpty: true, MaxKeys: app.MaxListed,
+		SkipEmpty: true, MaxKeys: listkind.MaxListed,
 		Take: func(key string, _ *tabular.Row, _ []*tabular.Column) { keys = append(keys, key) },
 	}
 	err = readKeyList(ctx, a, path, list, flags)

@@ -15,8 +15,8 @@ import (
 	"github.com/granary-dev/granary/apps/write/actorcall"
 	"github.com/granary-dev/granary/cli"
 	"github.com/granary-dev/granary/cluster/routing/answer"
-	"github.com/granary-dev/granary/grains/app/actor"
 	"github.com/granary-dev/granary/grains/app/document"
+	"github.com/granary-dev/granary/grains/app/kinds/actorkind"
 	"github.com/granary-dev/granary/internal/retry"
 	"github.com/granary-dev/granary/internal/rpcretry"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -87,14 +87,14 @@ func readArguments(cmd *cobra.Command, a *cli.App, text string) (string, error) 
 		if a.Screen.InTerminal {
 			fmt.Fprintln(a.Err, "type JSON; Ctrl-D ends")
 		}
-		data, err := io.ReadAll(io.LimitReader(a.In, actor.MaxArgumentBytes+1))
+		data, err := io.ReadAll(io.LimitReader(a.In, actorkind.MaxArgumentBytes+1))
 		if err != nil {
 			return "", err
 		}
 		text = string(data)
 	}
-	if len(text) > actor.MaxArgumentBytes {
-		return "", cli.Usage(cmd, "the arguments are larger than %d KiB", actor.MaxArgumentBytes>>10)
+	if len(text) > actorkind.MaxArgumentBytes {
+		return "", cli.Usage(cmd, "the arguments are larger than %d KiB", actorkind.MaxArgumentBytes>>10)
 	}
 	text = strings.TrimPrefix(text, "\ufeff")
 	value, err := document.Parse(text)

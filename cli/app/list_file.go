@@ -10,7 +10,7 @@ import (
 	"github.com/granary-dev/granary/cli/datafile"
 	"github.com/granary-dev/granary/dataset"
 	"github.com/granary-dev/granary/dataset/tabular"
-	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds/listkind"
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/grains/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -61,7 +61,7 @@ func readListFile(ctx context.Context, a *cli.App, path string, s *appv1.ListSpe
 ) (rows []*appv1.ListRow, _ error) {
 	isCountry := func(name string) bool { return name == "id" }
 	list := dataset.KeyList{
-		Aliases: keyAliases[s.Cidr], Columns: spec.Names(s.Columns), Addresses: s.Cidr, MaxKeys: app.MaxListRows,
+		Aliases: keyAliases[s.Cidr], Columns: spec.Names(s.Columns), Addresses: s.Cidr, MaxKeys: listkind.MaxListRows,
 		Headers: slices.DeleteFunc(append([]string{spec.ListKey}, keyAliases[s.Cidr]...), isCountry),
 		Take: func(key string, r *tabular.Row, columns []*tabular.Column) {
 			row := listRowOf(key, r, columns, s)

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/granary-dev/granary/cli"
-	"github.com/granary-dev/granary/grains/app/actor"
+	"github.com/granary-dev/granary/grains/app"
 	"github.com/granary-dev/granary/grains/app/script"
 	"github.com/granary-dev/granary/grains/app/spec"
 	"github.com/granary-dev/granary/internal/spelling"
@@ -123,22 +123,22 @@ func printActors(a *cli.App, app *appv1.App, s *appv1.Spec) error {
 	return a.PrintFigures(incidentFigures(app)...)
 }
 
-func incidentFigures(app *appv1.App) (figures []cli.Figure) {
+func incidentFigures(a *appv1.App) (figures []cli.Figure) {
 	add := func(title, name string, f *appv1.ActorFailure) {
 		if f != nil {
 			text := fmt.Sprintf("%s in %s of %s/%s: %s", cli.TimeText(f.Time), f.Method, name, f.Key, f.Reason)
 			figures = append(figures, cli.Figure{title, cli.Plain(text)})
 		}
 	}
-	for _, status := range app.Actors {
+	for _, status := range a.Actors {
 		add("last failure", status.Name, status.LastFailure)
 		add("last runaway", status.Name, status.LastRunaway)
 	}
 	if figures != nil {
-		figures = append(figures, cli.Figure{"dead letters", "granary deadletter ls " + actor.Grain(app.Name) + "/"})
+		figures = append(figures, cli.Figure{"dead letters", "granary deadletter ls " + app.ActorGrain(a.Name) + "/"})
 	}
-	figures = append(figures, requestFigures(app)...)
-	if app.ActorsIncomplete {
+	figures = append(figures, requestFigures(a)...)
+	if a.ActorsIncomplete {
 		figures = append(figures,
 			cli.Figure{"incomplete", "the counts may be too low; granary status shows the unavailable shards"})
 	}

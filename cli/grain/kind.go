@@ -12,7 +12,6 @@ import (
 
 	"github.com/granary-dev/granary/cli"
 	"github.com/granary-dev/granary/grains/app"
-	"github.com/granary-dev/granary/grains/app/actor"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -173,7 +172,7 @@ func describeKind(a *cli.App, k kindJSON, t *cli.Target) error {
 		state = "stateless"
 	}
 	fmt.Fprintf(a.Out, "%s, deduplication window %s\n", state, k.IDWindow)
-	if command := map[string]string{app.EntityKind: "send", actor.Kind: "call"}[k.Name]; command != "" {
+	if command := map[string]string{app.EntityKind: "send", app.ActorKind: "call"}[k.Name]; command != "" {
 		_, err := fmt.Fprintln(a.Out, "its events cannot be published; use granary app", command)
 		return err
 	}

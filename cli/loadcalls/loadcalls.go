@@ -17,8 +17,8 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/granary-dev/granary/cli/loadtemplate"
-	"github.com/granary-dev/granary/grains/app/actor"
 	"github.com/granary-dev/granary/grains/app/document"
+	"github.com/granary-dev/granary/grains/app/kinds/actorkind"
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/grains/app/script"
 	"github.com/granary-dev/granary/grains/app/spec"
@@ -124,8 +124,8 @@ func check(s *appv1.Spec, call Call) error {
 	if method == nil {
 		return errors.New(spelling.Unknown("method", call.Method, spec.Names(declared.Methods)))
 	}
-	if len(call.Json) > actor.MaxArgumentBytes {
-		return fmt.Errorf("the arguments have %d bytes; at most %d are allowed", len(call.Json), actor.MaxArgumentBytes)
+	if len(call.Json) > actorkind.MaxArgumentBytes {
+		return fmt.Errorf("the arguments have %d bytes; at most %d are allowed", len(call.Json), actorkind.MaxArgumentBytes)
 	}
 	args, err := document.Parse(call.Json)
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 	"google.golang.org/protobuf/types/known/apipb"
 
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds"
 	"github.com/granary-dev/granary/grains/catalog"
 )
 
@@ -57,7 +57,7 @@ func TestBuiltinFilesKeepComments(t *testing.T) {
 }
 
 func TestAppFilesLackTheReleaseOptions(t *testing.T) {
-	text := string(export(t, app.Kinds()...)["granary/app/v1/spec.proto"])
+	text := string(export(t, kinds.All()...)["granary/app/v1/spec.proto"])
 	if strings.Contains(text, "added)") || strings.Contains(text, "\nextend ") ||
 		!strings.Contains(text, "// The app's name.\n  string app = 1;") {
 		t.Errorf("got %.2000s", text)

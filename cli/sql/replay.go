@@ -14,7 +14,7 @@ import (
 	"github.com/granary-dev/granary/cli/fraudclient"
 	"github.com/granary-dev/granary/cli/replay"
 	"github.com/granary-dev/granary/grains/account/fraud"
-	"github.com/granary-dev/granary/grains/app/actor"
+	"github.com/granary-dev/granary/grains/app"
 	"github.com/granary-dev/granary/grains/runtime/rerun"
 	"github.com/granary-dev/granary/internal/rpcretry"
 	"github.com/granary-dev/granary/node/backup"
@@ -123,7 +123,7 @@ func chooseLogic(a *cli.App, cmd *cobra.Command, f *replayFlags, args []string) 
 			return err
 		}
 	}
-	if kind, _, _ := strings.Cut(name, "/"); kind == actor.Kind {
+	if kind, _, _ := strings.Cut(name, "/"); kind == app.ActorKind {
 		return cli.Fail("check a new script with granary app test", "replay: scripted actors cannot be replayed: their "+
 			"history has the outcomes of calls, so no script would run and nothing would differ")
 	}

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds"
 	"github.com/granary-dev/granary/grains/system/keyring"
 	"github.com/granary-dev/granary/grains/system/queue"
 	"github.com/granary-dev/granary/internal/auth"
@@ -94,7 +95,7 @@ func kindTarget(req any) Target {
 
 // HiddenKind reports whether clients reach a kind only through its own service.
 func HiddenKind(name string) bool {
-	return name == keyring.Kind.Name || name == retention.Kind.Name || queue.IsKind(name) || app.Hidden(name)
+	return name == keyring.Kind.Name || name == retention.Kind.Name || queue.IsKind(name) || kinds.Hidden(name)
 }
 
 // AskHidden journals an event for a grain of a hidden kind, and decodes the reply.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/account/fraud"
-	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds"
 	"github.com/granary-dev/granary/grains/system/importlog"
 	"github.com/granary-dev/granary/grains/system/queue"
 	"github.com/granary-dev/granary/persistence/retention"
@@ -26,7 +26,7 @@ import (
 
 // Any event of an earlier version may be pending as a send, a reminder or a dead letter.
 func TestCurrentVersionsHandleEveryEarlierEvent(t *testing.T) {
-	all, err := grains.NewCatalog(slices.Concat(Definitions(), app.Kinds(), queue.Kinds(),
+	all, err := grains.NewCatalog(slices.Concat(Definitions(), kinds.All(), queue.Kinds(),
 		[]*grains.Definition{importlog.Kind.MustDefine(), retention.Kind.MustDefine()})...)
 	if err != nil {
 		t.Fatal(err)

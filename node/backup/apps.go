@@ -6,6 +6,7 @@ import (
 
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds/entitykind"
 	"github.com/granary-dev/granary/internal/entry"
 	"github.com/granary-dev/granary/persistence/journal"
 )
@@ -29,7 +30,7 @@ type revision struct {
 
 // observed returns the position that a record depends on, or zero if there is none or a checkpoint has it.
 func (v *revisions) observed(rec *entry.Record) (entry.Position, error) {
-	time, err := app.Revised(rec)
+	time, err := entitykind.Revised(rec)
 	if time != 0 && v.replayed == nil {
 		err = v.load()
 	}

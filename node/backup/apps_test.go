@@ -9,7 +9,6 @@ import (
 
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/grains/app"
-	"github.com/granary-dev/granary/grains/app/actor"
 	"github.com/granary-dev/granary/internal/entry"
 	actorv1 "github.com/granary-dev/granary/proto/granary/actor/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -80,9 +79,9 @@ func TestCutHasTheStepsOfASentEvent(t *testing.T) {
 	for index, restored := range map[uint64]bool{1: true, 2: false} {
 		result := &actorv1.Result{Stored: &actorv1.Entry{Shard: 2, Index: index}}
 		for kind, message := range map[string]proto.Message{
-			app.EntityKind:   &pb.Event{Sender: &pb.Sender{Shard: 2, Index: index}},
-			actor.OutboxKind: &actorv1.Attempted{Results: []*actorv1.Result{{}, result}},
-			actor.Kind:       result,
+			app.EntityKind: &pb.Event{Sender: &pb.Sender{Shard: 2, Index: index}},
+			app.OutboxKind: &actorv1.Attempted{Results: []*actorv1.Result{{}, result}},
+			app.ActorKind:  result,
 		} {
 			payload, _ := proto.Marshal(message)
 			rec := entry.Record{Type: entry.Input, Kind: kind, Key: []byte("pay/a/b"), Payload: payload,

@@ -24,7 +24,7 @@ import (
 	"github.com/granary-dev/granary/test/testkit/testnode"
 )
 
-var kinds = testapp.Catalog(probe.Kind.MustDefine(), keyring.Kind.MustDefine(), review.Kind.MustDefine())
+var catalog = testapp.Catalog(probe.Kind.MustDefine(), keyring.Kind.MustDefine(), review.Kind.MustDefine())
 
 // cluster is a node whose clock a test can advance, and its backups.
 type cluster struct {
@@ -53,11 +53,11 @@ func (c *cluster) open(r *backup.Restored, at time.Time) *cluster {
 }
 
 func (c *cluster) start() {
-	c.Server = testnode.Serve(c.t, node.ProcessOptions{Options: node.Options{DataDir: c.dir, Catalog: kinds, Now: c.now},
+	c.Server = testnode.Serve(c.t, node.ProcessOptions{Options: node.Options{DataDir: c.dir, Catalog: catalog, Now: c.now},
 		Connectors: &c.bank})
 	c.app = testapp.New(c.t, c.Conn)
 	c.app.App = "shop"
-	c.services = apps.New(kinds, c.Node().Router(), shardcall.SystemClock{})
+	c.services = apps.New(catalog, c.Node().Router(), shardcall.SystemClock{})
 }
 
 func (c *cluster) now() time.Time          { return time.Now().Add(time.Duration(c.ahead.Load())) }
@@ -125,7 +125,7 @@ func (c *cluster) restore(o backup.RestoreOptions) *backup.Restored {
 func (c *cluster) stopAndVerify() {
 	c.t.Helper()
 	c.Stop()
-	report, err := verify.Run(c.t.Context(), verify.Options{Dir: c.dir, Catalog: kinds})
+	report, err := verify.Run(c.t.Context(), verify.Options{Dir: c.dir, Catalog: catalog})
 	c.must(err)
 	if !report.OK() {
 		c.t.Errorf("verify: %v", report.Findings[:min(5, len(report.Findings))])

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds"
 	"github.com/granary-dev/granary/grains/system/queue"
 	"github.com/granary-dev/granary/internal/entry"
 	"github.com/granary-dev/granary/persistence/journal"
@@ -91,7 +91,7 @@ func (c cut) admit(shard uint64, r *entry.Reader, until int64, apps *revisions, 
 // causesOf returns the positions that must be restored with a record.
 func causesOf(rec *entry.Record, apps *revisions) ([]entry.Position, error) {
 	observed, errObserved := queue.Observed(rec)
-	ofApp, errApp := app.Observed(rec)
+	ofApp, errApp := kinds.Observed(rec)
 	version, errVersion := apps.observed(rec)
 	sent, errSent := sentEventCauses(rec)
 	causes := slices.DeleteFunc(append(ofApp, version, rec.Cause), entry.Position.IsZero)

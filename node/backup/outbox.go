@@ -11,7 +11,7 @@ import (
 
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/app"
-	"github.com/granary-dev/granary/grains/app/actor"
+	"github.com/granary-dev/granary/grains/app/kinds/actorkind"
 	"github.com/granary-dev/granary/internal/entry"
 	"github.com/granary-dev/granary/persistence"
 	actorv1 "github.com/granary-dev/granary/proto/granary/actor/v1"
@@ -39,13 +39,13 @@ func sentEventCauses(rec *entry.Record) (ends []entry.Position, err error) {
 		event := &pb.Event{}
 		err = event.UnmarshalVTUnsafe(rec.Payload)
 		add(event.Sender.GetShard(), event.Sender.GetIndex())
-	case rec.Kind == actor.OutboxKind && rec.Event == attemptedType:
+	case rec.Kind == app.OutboxKind && rec.Event == attemptedType:
 		attempt := &actorv1.Attempted{}
 		err = proto.Unmarshal(rec.Payload, attempt)
 		for _, result := range attempt.Results {
 			add(result.Stored.GetShard(), result.Stored.GetIndex())
 		}
-	case rec.Kind == actor.Kind && rec.Event == resultType:
+	case rec.Kind == app.ActorKind && rec.Event == resultType:
 		result := &actorv1.Result{}
 		err = proto.Unmarshal(rec.Payload, result)
 		add(result.Stored.GetShard(), result.Stored.GetIndex())
@@ -75,7 +75,7 @@ func (w *restoration) readOutboxes(ctx context.Context, x persistence.Rebuild) e
 	if w.requests == nil || w.base.shard(x.Lineage()) == nil {
 		return nil
 	}
-	kind := appKind(actor.OutboxKind)
+	kind := appKind(app.OutboxKind)
 	return eachGrain(ctx, x, func(name string) bool { return name == kind.Name }, func(page []grains.Ref) error {
 		return w.lead(x, kind, func(l *leader) error {
 			for _, g := range page {
@@ -102,12 +102,12 @@ func (w *restoration) refillOutboxes(ctx context.Context) error {
 	}
 	byOutbox := map[string][]*actorv1.Outbound{}
 	for _, o := range w.requests {
-		caller := grains.Ref{Kind: actor.Kind, Key: o.Caller}
+		caller := grains.Ref{Kind: app.ActorKind, Key: o.Caller}
 		head, err := headOf(w.shardOf(caller), caller)
 		if err != nil {
 			return err
 		}
-		if key := actor.OutboxKey(o.Caller, o.Request); head.Seq > 0 { // an erased actor's results are unknown
+		if key := actorkind.OutboxKey(o.Caller, o.Request); head.Seq > 0 { // an erased actor's results are unknown
 			byOutbox[key] = append(byOutbox[key], o)
 		}
 	}
@@ -129,7 +129,7 @@ func (w *restoration) findLostRequests(ctx context.Context) error {
 	var results []message
 	for _, x := range w.shards {
 		err := w.eachLogged(ctx, x, func(index uint64, rec *entry.Record) (err error) {
-			if rec.Kind == actor.Kind && rec.Sender.Kind == actor.OutboxKind {
+			if rec.Kind == app.ActorKind && rec.Sender.Kind == app.OutboxKind {
 				err = w.requests.remove(string(rec.Key), rec.Payload)
 			}
 			for i, f := range rec.Effects {
@@ -139,11 +139,11 @@ func (w *restoration) findLostRequests(ctx context.Context) error {
 				mark := persistence.Mark{Index: index, Ordinal: rec.Ordinal, Effect: uint32(i)}
 				inFlight := w.shardOf(grains.Ref{Kind: f.Kind, Key: string(f.Key)}).Inbox(x.Lineage()).Less(mark)
 				switch {
-				case f.Kind == actor.OutboxKind && !inFlight:
+				case f.Kind == app.OutboxKind && !inFlight:
 					o := &actorv1.Outbound{}
 					err = proto.Unmarshal(f.Payload, o)
 					w.requests.add(o)
-				case rec.Kind == actor.OutboxKind && f.Kind == actor.Kind && inFlight:
+				case rec.Kind == app.OutboxKind && f.Kind == app.ActorKind && inFlight:
 					results = append(results, message{string(f.Key), slices.Clone(f.Payload)})
 				}
 			}
@@ -163,7 +163,7 @@ func (w *restoration) findLostRequests(ctx context.Context) error {
 }
 
 func (w *restoration) refillOutbox(key string, waiting []*actorv1.Outbound) error {
-	kind, box := appKind(actor.OutboxKind), &actorv1.Outbox{}
+	kind, box := appKind(app.OutboxKind), &actorv1.Outbox{}
 	err := w.readState(kind, key, box)
 	if err != nil {
 		return err

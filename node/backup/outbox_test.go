@@ -15,7 +15,7 @@ import (
 	"github.com/granary-dev/granary/cluster/history/scan"
 	"github.com/granary-dev/granary/gateway"
 	"github.com/granary-dev/granary/grains/app"
-	"github.com/granary-dev/granary/grains/app/actor"
+	"github.com/granary-dev/granary/grains/app/kinds"
 	"github.com/granary-dev/granary/messaging/connector/endpoint"
 	"github.com/granary-dev/granary/node/backup"
 	"github.com/granary-dev/granary/persistence/retention"
@@ -103,7 +103,7 @@ func (c *cluster) awaitTill(done string) {
 	c.t.Helper()
 	testkit.SucceedsSoon(c.t, func() error {
 		res, err := c.app.Actors.GetActor(c.t.Context(), &appv1.GetActorRequest{App: "shop", Actor: "till", Key: "front"})
-		if err == nil && (res.Json != `{"done":`+done+"}" || len(res.Requests)+c.count(actor.OutboxKind) > 0) {
+		if err == nil && (res.Json != `{"done":`+done+"}" || len(res.Requests)+c.count(app.OutboxKind) > 0) {
 			c.advance(time.Second)
 			return fmt.Errorf("got %v, want the results %s", res, done)
 		}
@@ -139,10 +139,10 @@ func TestRestoreSendsWaitingRequests(t *testing.T) {
 	c.callTill("sell", `{"id":"s"}`)
 	var results []scan.Row
 	testkit.Eventually(t, "the event's result", func() bool {
-		results = c.rows(scan.Events, actor.Kind, "granary.actor.v1.Result")
+		results = c.rows(scan.Events, app.ActorKind, "granary.actor.v1.Result")
 		return len(results) == 2
 	})
-	calls, stored := c.rows(scan.Events, actor.Kind, "granary.actor.v1.Call"), c.rows(scan.Events, app.EntityKind)[0]
+	calls, stored := c.rows(scan.Events, app.ActorKind, "granary.actor.v1.Call"), c.rows(scan.Events, app.EntityKind)[0]
 	event, result := &pb.Event{}, &actorv1.Result{}
 	c.must(event.UnmarshalVT(stored.Data))
 	c.must(result.UnmarshalVT(results[1].Data))
@@ -184,10 +184,10 @@ func TestDeletingAnAppStopsItsRequests(t *testing.T) {
 	c := newCluster(t)
 	c.applyTill()
 	c.callTill("charge", `{"id":"old"}`)
-	testkit.Eventually(t, "the outbox", func() bool { return c.count(actor.OutboxKind) == 1 })
+	testkit.Eventually(t, "the outbox", func() bool { return c.count(app.OutboxKind) == 1 })
 	c.deleteApp()
 	c.applyTill()
-	wantText(t, "outboxes", c.count(actor.OutboxKind), "0")
+	wantText(t, "outboxes", c.count(app.OutboxKind), "0")
 	c.bank.open(http.StatusOK)
 	c.advance(time.Minute)
 	c.callTill("charge", `{"id":"new"}`)
@@ -205,7 +205,7 @@ func TestARequestOutlastsTheHistoryOfItsOutbox(t *testing.T) {
 	c.advance(retention.BookkeepingAge + time.Hour)
 	testkit.Eventually(t, "the expiry of the outbox's first record", func() bool {
 		c.compact()
-		return len(c.rows(scan.Events, actor.OutboxKind, "granary.actor.v1.Outbound")) == 0
+		return len(c.rows(scan.Events, app.OutboxKind, "granary.actor.v1.Outbound")) == 0
 	})
 	restored := c.open(c.restore(backup.RestoreOptions{Backup: c.backUp().ID}), c.now().Add(time.Hour))
 	restored.bank.open(http.StatusOK)
@@ -218,7 +218,7 @@ func TestOnlyAnOutletKeepsATraceOfADeletedActorsRequest(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	kindsWith := func(text string) (found []string) {
-		for _, kind := range app.OwnedKinds() {
+		for _, kind := range kinds.Owned() {
 			has := func(r scan.Row) bool { return strings.Contains(string(slices.Concat(r.Key, r.Data, r.Value)), text) }
 			if slices.ContainsFunc(append(c.rows(scan.States, kind), c.rows(scan.Events, kind)...), has) {
 				found = append(found, kind)
@@ -233,7 +233,7 @@ func TestOnlyAnOutletKeepsATraceOfADeletedActorsRequest(t *testing.T) {
 	c.awaitSends()
 	wantText(t, "kinds with the waiting body", kindsWith("confidential"), "[granary.outbox]")
 	c.bank.open(http.StatusBadRequest)
-	testkit.Eventually(t, "the request's failure", func() bool { return c.count(actor.OutboxKind) == 0 })
+	testkit.Eventually(t, "the request's failure", func() bool { return c.count(app.OutboxKind) == 0 })
 	c.awaitSends()
 	wantText(t, "requests", c.bank.requests(), `[note"confidential"]`)
 	wantText(t, "kinds with the body", kindsWith("confidential"), "[]")

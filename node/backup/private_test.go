@@ -58,7 +58,7 @@ func TestStoredDataIsPrivate(t *testing.T) {
 
 	shared, err := location.OpenForNode(root + "/archive")
 	c.must(err)
-	c.Server = testnode.Serve(t, node.ProcessOptions{Options: node.Options{DataDir: root + "/archiving", Catalog: kinds,
+	c.Server = testnode.Serve(t, node.ProcessOptions{Options: node.Options{DataDir: root + "/archiving", Catalog: catalog,
 		Archive: node.ArchiveOptions{Shared: shared}}})
 	c.app = testapp.New(t, c.Conn)
 	c.sealActor()

@@ -11,7 +11,7 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds"
 	"github.com/granary-dev/granary/internal/actorsystem"
 	"github.com/granary-dev/granary/persistence"
 )
@@ -87,8 +87,8 @@ func (l *leader) read(kind *grains.Definition, key string, state proto.Message) 
 
 // appKind returns one of the kinds that run apps.
 func appKind(name string) *grains.Definition {
-	kinds := app.Kinds()
-	return kinds[slices.IndexFunc(kinds, func(k *grains.Definition) bool { return k.Name == name })]
+	all := kinds.All()
+	return all[slices.IndexFunc(all, func(k *grains.Definition) bool { return k.Name == name })]
 }
 
 // runTurns journals some events of a grain, which must accept them all.

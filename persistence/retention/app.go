@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/granary-dev/granary/grains/app"
-	"github.com/granary-dev/granary/grains/app/actor"
 	"github.com/granary-dev/granary/persistence/segment"
 )
 
@@ -19,7 +18,7 @@ func AppPrefix(p *Policy) string { return p.GetApp() + "/" }
 func keyPrefix(key []byte) []byte { return key[:bytes.IndexByte(key, '/')+1] }
 
 // followsApp reports whether an app's policy limits the history of a kind. An outlet's repeats the app's messages.
-func followsApp(kind string) bool { return app.HoldsUserData(kind) || kind == actor.OutletKind }
+func followsApp(kind string) bool { return app.HoldsUserData(kind) || kind == app.OutletKind }
 
 // historyPolicy returns the policy of the app that owns a grain's history, or nil.
 func (p *plan) historyPolicy(kind string, key []byte) *Policy {

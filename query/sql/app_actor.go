@@ -12,8 +12,9 @@ import (
 
 	"github.com/granary-dev/granary/cluster/history/scan"
 	"github.com/granary-dev/granary/cluster/routing/answer"
-	"github.com/granary-dev/granary/grains/app/actor"
+	"github.com/granary-dev/granary/grains/app"
 	"github.com/granary-dev/granary/grains/app/document"
+	"github.com/granary-dev/granary/grains/app/kinds/actorkind"
 	appplan "github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/internal/excerpt"
 	actorv1 "github.com/granary-dev/granary/proto/granary/actor/v1"
@@ -43,10 +44,10 @@ func (a App) actorTable(declared *appplan.Actor) *Table {
 	}
 	return &Table{
 		Description: fmt.Sprintf("State of each %s of the app %s", declared.Name, a.name()),
-		Type:        sqlv1.TableType_TABLE_TYPE_STATE, Scan: scan.Request{Source: scan.States, Name: actor.Kind},
+		Type:        sqlv1.TableType_TABLE_TYPE_STATE, Scan: scan.Request{Source: scan.States, Name: app.ActorKind},
 		columns: resolveNames(columns),
 		source: func(ctx context.Context, r *read) iter.Seq2[batch, error] {
-			return newActorReader(r, actor.Prefix(a.name(), declared.Name), declared).batches(ctx)
+			return newActorReader(r, actorkind.Prefix(a.name(), declared.Name), declared).batches(ctx)
 		},
 	}
 }

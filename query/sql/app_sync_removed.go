@@ -15,6 +15,7 @@ import (
 	"github.com/granary-dev/granary/cluster/history/scan"
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds/registrykind"
 	appplan "github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/grains/app/spec"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -171,7 +172,7 @@ func (s *Synced) expiredThrough(ctx context.Context) (map[string]int64, error) {
 		note("", page.ExpiredBefore)
 	}
 	now := s.app.Scanner.Now().UnixMicro()
-	for _, entity := range app.Expiring(state) {
+	for _, entity := range registrykind.Expiring(state) {
 		idle := now - entity.TtlMicros
 		note(s.app.ByGrainName(appplan.GrainName(entity)).Prefix, idle)
 		note(appplan.LabelStore(s.app.name()+"/"), idle) // they expire with the owners of their events

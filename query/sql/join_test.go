@@ -5,7 +5,6 @@ import (
 
 	"github.com/granary-dev/granary/cluster/history/scan"
 	"github.com/granary-dev/granary/grains/app"
-	"github.com/granary-dev/granary/grains/app/actor"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 )
 
@@ -20,7 +19,7 @@ func TestLateMatch(t *testing.T) {
 		{Name: "alerts", Type: sqlv1.TableType_TABLE_TYPE_STREAM, Scan: scan.Request{Name: "alerts"}},
 		{Name: "orders", Type: event, App: "shop"}, {Name: "payments", Type: event, App: "shop"},
 		{Name: "users", Type: state, App: "shop", Scan: scan.Request{Name: app.EntityKind}},
-		{Name: "carts", Type: state, App: "shop", Scan: scan.Request{Name: actor.Kind}},
+		{Name: "carts", Type: state, App: "shop", Scan: scan.Request{Name: app.ActorKind}},
 	} {
 		c.byName[table.Name] = table
 	}

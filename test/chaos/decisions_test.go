@@ -18,6 +18,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds/entitykind"
 	"github.com/granary-dev/granary/internal/retry"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	entityv1 "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -153,7 +154,7 @@ func (p *payer) countsTwice(d *appv1.Decision) bool {
 	for _, v := range d.Row.Values[slices.Index(d.Features, "shop.latest")].GetListValue().GetValues() {
 		n := v.GetIntValue()
 		sent, _ := p.sent.Load(n)
-		if seen[n] && time.Since(sent.(time.Time)) < app.HoldFor {
+		if seen[n] && time.Since(sent.(time.Time)) < entitykind.HoldFor {
 			return true
 		}
 		seen[n] = true

@@ -19,7 +19,8 @@ import (
 
 	"github.com/granary-dev/granary/apps/write/actorcall"
 	"github.com/granary-dev/granary/cluster/routing/answer"
-	"github.com/granary-dev/granary/grains/app/actor"
+	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds/actorkind"
 	"github.com/granary-dev/granary/grains/app/script"
 	"github.com/granary-dev/granary/internal/retry"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -131,7 +132,7 @@ func (r *rogue) loop(args string) {
 			ended = ran + r.stopped()
 			_, sent := r.counts() // last, so that equal counts prove that no call is in flight
 			// Each node has a budget, and the first turn is free.
-			if limit := len(r.nodes)*actor.MaxChainCalls + script.MaxEffects; sent-before > limit {
+			if limit := len(r.nodes)*actorkind.MaxChainCalls + script.MaxEffects; sent-before > limit {
 				r.t.Fatalf("%s has made %d calls, want at most %d", args, sent-before, limit)
 			}
 			quiet = ended == sent+r.started
@@ -249,7 +250,7 @@ func testRunaways(t *testing.T, nodes int) {
 
 	testkit.Eventually(t, "a dead letter for each stopped call", func() bool { return r.deadLetters() == r.stopped() })
 	decideDuring(t, p, fmt.Sprintf("dropping %d dead letters", r.stopped()), func() {
-		r.retryCLI("deadletter", "drop", "--all", actor.Grain(r.name+"/"), "--yes")
+		r.retryCLI("deadletter", "drop", "--all", app.ActorGrain(r.name+"/"), "--yes")
 	})
 	if left := r.deadLetters(); left != 0 {
 		t.Errorf("%d dead letters are left", left)

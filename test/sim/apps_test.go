@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds"
 )
 
 // TestAppWorkload runs an app's events, decisions, labels, versions and backfills through the faults. Every eighth seed
@@ -26,7 +26,7 @@ func TestRankWorkload(t *testing.T) {
 
 // runAppSeeds runs the seeds that the flags ask for, or else at least minSeeds.
 func runAppSeeds(t *testing.T, minSeeds int, tune func(*Options), cases ...string) {
-	catalog, err := grains.NewCatalog(slices.Concat(binaries()[0].Kinds(), app.Kinds())...)
+	catalog, err := grains.NewCatalog(slices.Concat(binaries()[0].Kinds(), kinds.All())...)
 	if err != nil {
 		t.Fatal(err)
 	}

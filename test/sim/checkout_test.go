@@ -14,6 +14,7 @@ import (
 	"github.com/granary-dev/granary/cluster/capacity/flow"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds"
 	"github.com/granary-dev/granary/internal/entry"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -72,7 +73,7 @@ type callers struct {
 
 // runCheckout calls the script with an idle cluster, and then checks what is stored.
 func runCheckout(t *testing.T, script func(*checkout)) {
-	catalog, err := grains.NewCatalog(slices.Concat(binaries()[0].Kinds(), app.Kinds())...)
+	catalog, err := grains.NewCatalog(slices.Concat(binaries()[0].Kinds(), kinds.All())...)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,6 +15,8 @@ import (
 	"github.com/granary-dev/granary/grains/app"
 	"github.com/granary-dev/granary/grains/app/decided"
 	"github.com/granary-dev/granary/grains/app/eval"
+	"github.com/granary-dev/granary/grains/app/kinds"
+	"github.com/granary-dev/granary/grains/app/kinds/casekind"
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/internal/entry"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -95,7 +97,7 @@ func (a *appWorkload) readDecisions() ([]journaledEvent, error) {
 		recheck, routing, open := &pb.Recheck{Event: &pb.Event{}}, &pb.Routing{}, &pb.Open{}
 		var err error
 		switch {
-		case r.Type == entry.DeadLetter && slices.Contains(app.OwnedKinds(), r.Kind):
+		case r.Type == entry.DeadLetter && slices.Contains(kinds.Owned(), r.Kind):
 			return nil, fmt.Errorf("%s has a dead letter: %s", r.grain(), r.Reason)
 		case r.Type != entry.Input:
 			continue
@@ -145,7 +147,7 @@ func (a *appWorkload) readDecisions() ([]journaledEvent, error) {
 	for _, o := range opens {
 		if eval.Indexed(o.Open) {
 			a.world.count("indexed case")
-			o.Open, _ = app.Resolve(o.Open, records[fmt.Sprint(o.sender, " ", o.Seq)])
+			o.Open, _ = casekind.Resolve(o.Open, records[fmt.Sprint(o.sender, " ", o.Seq)])
 		}
 		if o.Open == nil {
 			return nil, fmt.Errorf("a case points to a record that %s does not have", o.sender)

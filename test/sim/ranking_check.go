@@ -12,6 +12,7 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds"
 	"github.com/granary-dev/granary/internal/entry"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -70,7 +71,7 @@ func (r *rankWorkload) checkList(req *listRequest) error {
 func (r *rankWorkload) storedLists() (map[string]*appv1.Ranking, error) {
 	lists := map[string]*appv1.Ranking{}
 	for _, record := range r.world.journal.records {
-		if record.Type == entry.DeadLetter && slices.Contains(app.OwnedKinds(), record.Kind) {
+		if record.Type == entry.DeadLetter && slices.Contains(kinds.Owned(), record.Kind) {
 			return nil, fmt.Errorf("%s has a dead letter: %s", record.grain(), record.Reason)
 		} else if record.Type != entry.Input || record.Event != app.EventType {
 			continue

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/apps/analyze/training"
-	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds/casekind"
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/internal/extsort"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -29,7 +29,7 @@ type Output struct {
 // DefaultLabel returns an [Output.Label]. Costs refer to the label that reviews give.
 func DefaultLabel(e *plan.Event) int {
 	if e.Decider.Costs != nil {
-		return slices.Index(e.Labels, app.ReviewLabel(e))
+		return slices.Index(e.Labels, casekind.ReviewLabel(e))
 	}
 	return slices.IndexFunc(e.Labels, func(l *plan.Label) bool { return !l.Fact })
 }

@@ -8,8 +8,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/apps/analyze/training"
-	"github.com/granary-dev/granary/grains/app"
 	"github.com/granary-dev/granary/grains/app/eval"
+	"github.com/granary-dev/granary/grains/app/kinds/trainerkind"
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/grains/app/rollout"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -37,7 +37,7 @@ func newTrainer(q *Query, label *plan.Label) *trainer {
 	state := &pb.Trainer{Offline: true, WeighsYoung: true, AllowsForStops: true}
 	t := &trainer{app: v.Spec.App, label: label, state: state,
 		held: &pb.Models{}, pending: newLabelQueue(q), plan: q.App}
-	app.Configure(t, t.app, t.state, plan.Training(v.Spec, label.LabelSpec))
+	trainerkind.Configure(t, t.app, t.state, plan.Training(v.Spec, label.LabelSpec))
 	return t
 }
 
@@ -53,7 +53,7 @@ func (t *trainer) After(d time.Duration, msg proto.Message) uint64 {
 func (t *trainer) Send(_ string, msg proto.Message) {
 	switch msg := msg.(type) {
 	case *pb.Assess:
-		app.AssessOffline(t, t.plan, t.label.Id, t.state, t.held)
+		trainerkind.AssessOffline(t, t.plan, t.label.Id, t.state, t.held)
 	case *pb.SetModels:
 		t.held.Models = msg.Models
 	case *fraudv1.Sampler:
@@ -81,12 +81,12 @@ func (t *trainer) advance(until, arrived int64, live bool) {
 			break
 		}
 		t.now = max(t.now, label.due)
-		app.Offer(t, t.app, t.state, label.offer)
+		trainerkind.Offer(t, t.app, t.state, label.offer)
 	}
 	for live && t.reminder != nil && t.remindAt <= until {
 		reminder := t.reminder
 		t.now, t.reminder = max(t.now, t.remindAt), nil
-		app.Learner(t.app, t.state).Remind(t, t.state.Sample, reminder)
+		trainerkind.Learner(t.app, t.state).Remind(t, t.state.Sample, reminder)
 	}
 	t.now = max(t.now, until)
 }
@@ -102,7 +102,7 @@ func (t *trainer) add(event *plan.Event, row *training.Row, obeyed *appv1.Decisi
 	var due int64
 	for _, offer := range e.Offers(t.label, probability, weight, row.Changes, values) {
 		if offer.Cause == nil {
-			app.Offer(t, t.app, t.state, offer.Effect)
+			trainerkind.Offer(t, t.app, t.state, offer.Effect)
 		} else {
 			due = t.schedule(row, offer.Cause, offer.Effect, due)
 		}

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/apps/registry"
-	"github.com/granary-dev/granary/grains/app/actor"
+	"github.com/granary-dev/granary/grains/app"
 	"github.com/granary-dev/granary/internal/problem"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
@@ -72,7 +72,7 @@ func (s *Service) actorProblems(name string, a *registry.App, statuses []*appv1.
 func deadLetterProblem(name string) problem.Problem {
 	return problem.Problem{Condition: actorDeadLetters, Subject: name,
 		Message: "app " + name + ": timers, calls or requests of actors have failed, and wait as dead letters",
-		Remedy:  "see granary deadletter ls " + actor.Grain(name) + "/; fix the cause, then retry or drop them"}
+		Remedy:  "see granary deadletter ls " + app.ActorGrain(name) + "/; fix the cause, then retry or drop them"}
 }
 
 func runawayProblem(name string, status *appv1.ActorStatus) problem.Problem {

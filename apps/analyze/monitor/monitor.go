@@ -18,7 +18,7 @@ import (
 	"github.com/granary-dev/granary/apps/write/timers"
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/cluster/routing/shardcall"
-	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds/registrykind"
 	"github.com/granary-dev/granary/internal/problem"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -138,7 +138,7 @@ func (m *FaultMonitor) read(ctx context.Context, name string) (appHealth, error)
 	}
 	health.unrepaired = nil
 	if a.State.Recovered {
-		health.unrepaired = app.NotRebuilt(a.State)
+		health.unrepaired = registrykind.NotRebuilt(a.State)
 	}
 	health.actors = m.Service.readActors(ctx, name, a, health.actors)
 	state := &pb.Faults{}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds/entitykind"
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/grains/app/ranking"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -90,7 +91,7 @@ func TestAmountsFollowOrdersAndCorrections(t *testing.T) {
 		w.Advance(time.Second)
 		e := &pb.Event{Type: event, Json: json}
 		_, label := w.active().Event(event).Gives[0].Read(json, w.Now().UnixMicro())
-		app.SetOrigins([]*pb.Labelling{{Label: label}}, e)
+		entitykind.SetOrigins([]*pb.Labelling{{Label: label}}, e)
 		w.publish(app.EntityGrain("pay/visitor/labels"), e)
 		return func() { w.publish(app.CaseGrain("pay/home/1"), &pb.RetractLabel{Label: label}) }
 	}

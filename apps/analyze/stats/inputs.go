@@ -8,7 +8,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds/trainerkind"
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/grains/app/spec"
 	"github.com/granary-dev/granary/grains/compute/learn"
@@ -36,7 +36,7 @@ func (m *Model) Columns() (ids []uint32) {
 
 // Sample runs on a trainer's shard, and does not modify the state.
 func Sample(state *pb.Trainer, req *pb.SampleRequest) (res *pb.SampleResponse, err error) {
-	learner, sample := app.Selector(state), cmp.Or(state.Sample, &fraudv1.Trainer{})
+	learner, sample := trainerkind.Selector(state), cmp.Or(state.Sample, &fraudv1.Trainer{})
 	res = &pb.SampleResponse{Maturity: learn.Maturity(sample)}
 	res.Status, err = learner.Status(nil, sample, &fraudv1.GetStatus{})
 	examples := learner.OnlyUsable(sample.Charges)

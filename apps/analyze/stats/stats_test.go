@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds"
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/grains/app/spec"
 	"github.com/granary-dev/granary/grains/app/tally"
@@ -54,7 +55,7 @@ type world struct {
 }
 
 func newWorld(t *testing.T, source string) *world {
-	w := &world{Cluster: grainstest.NewCluster(t, app.Kinds()...), t: t, random: rand.New(rand.NewPCG(1, 2)),
+	w := &world{Cluster: grainstest.NewCluster(t, kinds.All()...), t: t, random: rand.New(rand.NewPCG(1, 2)),
 		labels: map[string]bool{}}
 	w.apply(source)
 	return w

@@ -7,7 +7,7 @@ import (
 
 	"github.com/granary-dev/granary/apps/registry"
 	"github.com/granary-dev/granary/cluster/routing/answer"
-	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds/registrykind"
 	"github.com/granary-dev/granary/internal/retry"
 )
 
@@ -19,7 +19,7 @@ func (w *worker) finish(ctx context.Context) (ready bool, _ error) {
 	}
 	ordered := registry.OrderedSeries(w.app.Pending, w.part.Since)
 	recovered := w.app.State.Backfill.Rebuild.GetRecovered()
-	needed := recovered || len(ordered)+len(w.Retrain.Needed(w.app))+len(app.Unsupplied(w.app.State.Pending)) > 0
+	needed := recovered || len(ordered)+len(w.Retrain.Needed(w.app))+len(registrykind.Unsupplied(w.app.State.Pending)) > 0
 	if !needed {
 		return true, nil
 	}

@@ -7,6 +7,8 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/apps/registry"
 	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds/backfillkind"
+	"github.com/granary-dev/granary/grains/app/kinds/registrykind"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
@@ -47,7 +49,7 @@ func (s *Service) Parts(ctx context.Context) (parts []Part, _ error) {
 		}
 		if a, err := s.Apps.Load(ctx, listing.Name); err == nil {
 			parts = append(parts, RunningParts(listing.Name, a)...)
-			if series := app.Unsupplied(a.State.Active); len(series) > 0 {
+			if series := registrykind.Unsupplied(a.State.Active); len(series) > 0 {
 				parts = append(parts, Part{listing.Name, series[0].Since, CatchUp})
 			}
 		}
@@ -67,7 +69,7 @@ func (s *Service) Progress(ctx context.Context, name string, a *registry.App) (e
 	for i, wait := range waits {
 		state := &pb.Part{}
 		if get, err := wait(); err == nil && state.UnmarshalVT(get.State) == nil && state.Revision > 0 || b.Done[i] {
-			events, fraction = events+state.Events, fraction+share(app.PartRange(b, i))
+			events, fraction = events+state.Events, fraction+share(backfillkind.PartRange(b, i))
 		}
 		for _, r := range state.Ranges {
 			c := r.Cursor

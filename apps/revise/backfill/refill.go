@@ -13,6 +13,9 @@ import (
 	"github.com/granary-dev/granary/grains/app"
 	"github.com/granary-dev/granary/grains/app/aggregate"
 	"github.com/granary-dev/granary/grains/app/eval"
+	"github.com/granary-dev/granary/grains/app/kinds/casekind"
+	"github.com/granary-dev/granary/grains/app/kinds/entitykind"
+	"github.com/granary-dev/granary/grains/app/kinds/registrykind"
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/grains/app/spec"
 	"github.com/granary-dev/granary/internal/entry"
@@ -71,7 +74,7 @@ func (w *worker) addTargets(e *missedEvent, targets []*plan.Target, event *pb.Ev
 	fallback := cmp.Or(event.Time, e.arrived)
 	row := declared.DefaultTime(declared.Read(event.Json), fallback)
 	at := declared.Time(row, fallback)
-	if cutoff := app.CutoffOf(w.state.Cutoffs, event.Type); cutoff != 0 && at < cutoff {
+	if cutoff := registrykind.CutoffOf(w.state.Cutoffs, event.Type); cutoff != 0 && at < cutoff {
 		return
 	}
 	e.aliases = append(e.aliases, declared.Aliases(event.Json, row)...)
@@ -183,7 +186,7 @@ func (w *worker) recoverDecision(ctx context.Context, e *eventlog.Event) error {
 func (w *worker) addLabels(e *missedEvent, record *eventlog.Event) {
 	stored := w.app.Read(record.Event, e.arrived)
 	id, expected, given := stored.Labels(w.part.Since - 1)
-	app.SetOrigins(given, record.Event)
+	entitykind.SetOrigins(given, record.Event)
 	e.given = given
 	id = cmp.Or(id, record.CaseID)
 	if len(expected) == 0 || id == "" {
@@ -191,7 +194,7 @@ func (w *worker) addLabels(e *missedEvent, record *eventlog.Event) {
 	}
 	open := &pb.Open{Event: record.Event, Time: stored.Time, Arrived: e.arrived, Owner: record.Owner,
 		Judgment: record.Judgment, Labels: expected, Backfill: true, RowLabels: w.rowLabels(record),
-		Flag: app.ReviewDefinitions(w.app.Pending.Event(record.Type))}
+		Flag: casekind.ReviewDefinitions(w.app.Pending.Event(record.Type))}
 	e.opening = &pb.Opening{Key: plan.CaseKey(w.part.App, record.Type, id), Open: open}
 }
 

@@ -7,7 +7,7 @@ import (
 	"github.com/granary-dev/granary/apps/stored/eventlog"
 	"github.com/granary-dev/granary/cluster/history/columns"
 	"github.com/granary-dev/granary/cluster/history/scan"
-	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds/registrykind"
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/grains/app/spec"
 	"github.com/granary-dev/granary/grains/app/wire"
@@ -83,7 +83,7 @@ func (w *worker) request() scan.Request {
 	for _, d := range w.demands() {
 		wanted := scan.AppEvents{App: w.part.App, Type: d.storedType()}
 		// A turn that did not know the type has journaled the arrival, which may precede the event time.
-		wanted.EventTime.From = max(0, app.CutoffOf(w.state.Cutoffs, d.event.Name)-plan.MaxAhead.Microseconds())
+		wanted.EventTime.From = max(0, registrykind.CutoffOf(w.state.Cutoffs, d.event.Name)-plan.MaxAhead.Microseconds())
 		r.AppEvents = append(r.AppEvents, wanted)
 		if d.marks {
 			wanted.Type, wanted.Marks = d.event.Name, true

@@ -12,6 +12,7 @@ import (
 	"github.com/granary-dev/granary/apps/registry"
 	"github.com/granary-dev/granary/apps/stored/history"
 	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds/registrykind"
 	"github.com/granary-dev/granary/grains/app/plan"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
@@ -101,7 +102,7 @@ func (w *worker) catchUp(ctx context.Context) (err error) {
 }
 
 func (w *worker) unsuppliedFrom(v *pb.Version) int64 {
-	for _, series := range app.Unsupplied(v) {
+	for _, series := range registrykind.Unsupplied(v) {
 		if series.Since == w.part.Since {
 			return series.UnsuppliedFrom
 		}
@@ -192,7 +193,7 @@ func (s *supplier) lackingTimes(ctx context.Context, reader *history.Reader, fro
 	for _, a := range s.series {
 		wanted.Needs.Values = append(wanted.Needs.Values, s.event.Columns[a.Column].ID)
 	}
-	first, cutoff := math.MaxInt64, app.CutoffOf(s.state.GetCutoffs(), s.event.Name)
+	first, cutoff := math.MaxInt64, registrykind.CutoffOf(s.state.GetCutoffs(), s.event.Name)
 	for e, err := range reader.Read(ctx, wanted) {
 		if err != nil {
 			return 0, 0, err

@@ -10,6 +10,7 @@ import (
 	"github.com/granary-dev/granary/apps/stored/history"
 	"github.com/granary-dev/granary/grains/app"
 	"github.com/granary-dev/granary/grains/app/aggregate"
+	"github.com/granary-dev/granary/grains/app/kinds/registrykind"
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/internal/extsort"
 	"github.com/granary-dev/granary/internal/pace"
@@ -47,7 +48,7 @@ func (w *worker) sortSamples(ctx context.Context, ordered map[uint32]string, sor
 	var ranges []training.Range
 	for _, d := range w.demands() {
 		for _, event := range ordered {
-			wanted := training.Range{Type: d.storedType(), From: app.CutoffOf(w.state.Cutoffs, event),
+			wanted := training.Range{Type: d.storedType(), From: registrykind.CutoffOf(w.state.Cutoffs, event),
 				Spec: w.app.Pending.Spec}
 			if event == d.event.Name && !slices.Contains(ranges, wanted) {
 				ranges = append(ranges, wanted)

@@ -10,7 +10,7 @@ import (
 	"github.com/granary-dev/granary/apps/stored/eventlog"
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/grains/app"
-	"github.com/granary-dev/granary/grains/app/actor"
+	"github.com/granary-dev/granary/grains/app/kinds/actorkind"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
@@ -52,15 +52,15 @@ func (s *survey) noteActor(key string) {
 
 // actorType returns the type under which [survey.remember] journals the hash of an actor's grain key.
 func actorType(key string) string {
-	name, typ, _ := actor.SplitKey(key)
-	return actor.Grain(actor.Prefix(name, typ))
+	name, typ, _ := actorkind.SplitKey(key)
+	return app.ActorGrain(actorkind.Prefix(name, typ))
 }
 
-func actorHash(key string) uint64 { return app.KeyHash(actor.Grain(key)) }
+func actorHash(key string) uint64 { return app.KeyHash(app.ActorGrain(key)) }
 
 // recallActors notes the actors with a prefix that an earlier deletion has found.
 func (s *survey) recallActors(ctx context.Context, prefix string) error {
-	keys, err := s.listKeys(ctx, actor.Kind, prefix, func(key string) bool { return s.remembered[actorHash(key)] })
+	keys, err := s.listKeys(ctx, app.ActorKind, prefix, func(key string) bool { return s.remembered[actorHash(key)] })
 	for _, key := range keys {
 		s.noteActor(key)
 	}
@@ -72,7 +72,7 @@ func (s *survey) reportActors(ctx context.Context) error {
 	for keys := range slices.Chunk(slices.Sorted(maps.Keys(s.actors)), maxListed) {
 		reads := make([]func() (*actors.Get, error), len(keys))
 		for i, key := range keys {
-			reads[i] = s.Grains.StartGet(ctx, actor.Grain(key))
+			reads[i] = s.Grains.StartGet(ctx, app.ActorGrain(key))
 		}
 		for i, key := range keys {
 			get, err := reads[i]()
@@ -85,7 +85,7 @@ func (s *survey) reportActors(ctx context.Context) error {
 				return nil
 			default:
 				left := &appv1.RemainingActor{}
-				_, left.Actor, left.Key = actor.SplitKey(key)
+				_, left.Actor, left.Key = actorkind.SplitKey(key)
 				s.response.Actors = append(s.response.Actors, left)
 			}
 		}

@@ -12,6 +12,9 @@ import (
 	"github.com/granary-dev/granary/cluster/routing/shardcall"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds/casekind"
+	"github.com/granary-dev/granary/grains/app/kinds/entitykind"
+	"github.com/granary-dev/granary/grains/app/kinds/registrykind"
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/internal/pace"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -79,7 +82,7 @@ var idleMethod = shardcall.NewWrite("granary.entity.v1/DeleteIdle", shardcall.JS
 // deleteOwner deletes an entity with its copies. A key that is never quiet leaves those of its last milliseconds.
 func (e *erasure) deleteOwner(ctx context.Context, key string) (*v1.DeleteGrainResponse, error) {
 	a, err := e.Apps.Read(ctx, e.app) // a later backfill knows of the deletion
-	if err == nil && len(app.Newest(a.State).GetTimers()) > 0 {
+	if err == nil && len(registrykind.Newest(a.State).GetTimers()) > 0 {
 		_, err = e.Grains.DeleteGrain(ctx, grains.Ref{Kind: app.TimerKind, Key: plan.TimerKey(key)})
 	}
 	if err != nil {
@@ -222,11 +225,11 @@ func (c *closer) addRecord(ctx context.Context, owner string, r *actors.HistoryR
 }
 
 func (c *closer) closeCases(owner string, r *actors.HistoryRecord) error {
-	review, err := app.ReviewOf(&r.Record)
+	review, err := entitykind.ReviewOf(&r.Record)
 	if err != nil {
 		return err
 	}
-	keys, err := app.CasesOf(c.app.App, &r.Record)
+	keys, err := casekind.CasesOf(c.app.App, &r.Record)
 	if err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/granary-dev/granary/cluster/routing/shardcall"
 	"github.com/granary-dev/granary/grains/app"
 	"github.com/granary-dev/granary/grains/app/eval"
+	"github.com/granary-dev/granary/grains/app/kinds/casekind"
 	"github.com/granary-dev/granary/internal/entry"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
@@ -39,7 +40,7 @@ var indexedMethod = shardcall.NewPeek("granary.entity.v1/Indexed",
 func (c Cleaner) CopyToCases(ctx context.Context, shard uint64, records iter.Seq[*entry.Record]) error {
 	events, bytes := map[string][]*pb.Open{}, 0 // several events may have the id of one case
 	for r := range records {
-		key, open, err := app.IndexedCase(r)
+		key, open, err := casekind.IndexedCase(r)
 		if err != nil {
 			return err
 		} else if key == "" {

@@ -10,6 +10,8 @@ import (
 	"github.com/granary-dev/granary/apps/stored/entities"
 	"github.com/granary-dev/granary/apps/stored/eventlog"
 	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds/casekind"
+	"github.com/granary-dev/granary/grains/app/kinds/entitykind"
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/internal/entry"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -25,7 +27,7 @@ func (c *closer) addRetraction(r *actors.HistoryRecord) error {
 	}
 	e := &pb.RetractEvent{}
 	err := e.UnmarshalVT(r.Payload)
-	c.retractions = append(c.retractions, app.ScopeOf(e, r.Time))
+	c.retractions = append(c.retractions, entitykind.ScopeOf(e, r.Time))
 	return err
 }
 
@@ -45,8 +47,8 @@ func (f *forgetter) remnants(ctx context.Context) (map[uint64]*pb.Remnant, error
 	if len(byLabel) == 0 {
 		return nil, nil
 	}
-	oldest := f.grains.Clock.Now().Add(-app.RemnantAge).UnixMicro()
-	counts := func(e *eventlog.Event) bool { return e.Arrived > oldest && !app.Retracted(f.state, e.Seq) }
+	oldest := f.grains.Clock.Now().Add(-casekind.RemnantAge).UnixMicro()
+	counts := func(e *eventlog.Event) bool { return e.Arrived > oldest && !entitykind.Retracted(f.state, e.Seq) }
 	join := eventlog.Join{NeedsSupplied: func(e *eventlog.Event) bool {
 		return counts(e) && len(f.app.Lacking(e.Type, e.Values)) > 0
 	}}

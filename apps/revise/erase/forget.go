@@ -20,6 +20,8 @@ import (
 	"github.com/granary-dev/granary/grains/app"
 	"github.com/granary-dev/granary/grains/app/aggregate"
 	"github.com/granary-dev/granary/grains/app/eval"
+	"github.com/granary-dev/granary/grains/app/kinds/backfillkind"
+	"github.com/granary-dev/granary/grains/app/kinds/entitykind"
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/internal/entry"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -82,7 +84,7 @@ func (s *Service) newForgetter(ctx context.Context, a *registry.App, owner strin
 func (s *Service) unreadRange(ctx context.Context, a *registry.App, owner string) (*pb.Range, error) {
 	hash := routing.Hash(app.EntityKind, []byte(owner))
 	for _, p := range backfill.RunningParts(a.Active.Spec.App, a) {
-		if first, last := app.PartRange(a.State.Backfill, p.Index); hash < first || hash > last {
+		if first, last := backfillkind.PartRange(a.State.Backfill, p.Index); hash < first || hash > last {
 			continue
 		}
 		part := &pb.Part{}
@@ -113,7 +115,7 @@ func (f *forgetter) seriesOf(record *actors.HistoryRecord, event *eventlog.Event
 
 // quotesOf accepts a nil forgetter.
 func (f *forgetter) quotesOf(record *actors.HistoryRecord) (quotes []quote, _ error) {
-	if f == nil || len(f.quoting) == 0 || app.Retracted(f.state, record.Seq) {
+	if f == nil || len(f.quoting) == 0 || entitykind.Retracted(f.state, record.Seq) {
 		return nil, nil
 	}
 	event, err := eventlog.DecodeRecord(record)

@@ -12,6 +12,7 @@ import (
 	"github.com/granary-dev/granary/apps/stored/eventlog"
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds/entitykind"
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/internal/entry"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -114,7 +115,7 @@ func (s *survey) inspect(ctx context.Context, key string, limit int) (contents, 
 		}
 		s.noteKeys(event)
 		id := s.retractionID(event)
-		counts := r.Type == entry.Input && !app.Retracted(state, r.Seq)
+		counts := r.Type == entry.Input && !entitykind.Retracted(state, r.Seq)
 		if id != "" && counts && len(c.ids[found.name]) < maxIDs {
 			c.ids[found.name] = appendNew(c.ids[found.name], strings.Clone(id))
 		}

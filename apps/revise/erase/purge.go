@@ -9,6 +9,7 @@ import (
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/cluster/routing/shardcall"
 	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds"
 	"github.com/granary-dev/granary/internal/pace"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
@@ -92,7 +93,7 @@ func (s *Service) purgeShard(ctx context.Context, name string, shard uint64) (al
 	if err != nil || a.App != nil || a.State.Deletions == 0 {
 		return all, err
 	}
-	for _, kind := range app.OwnedKinds() {
+	for _, kind := range kinds.Owned() {
 		if kind == app.ModelKind && !a.State.Deleting { // a new app stores its models first
 			continue
 		}

@@ -10,7 +10,6 @@ import (
 	"github.com/granary-dev/granary/apps/stored/entities"
 	"github.com/granary-dev/granary/apps/stored/eventlog"
 	"github.com/granary-dev/granary/grains/app"
-	"github.com/granary-dev/granary/grains/app/actor"
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/internal/entry"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -103,7 +102,7 @@ func (s *survey) recall(ctx context.Context) error {
 			continue
 		}
 		delete(types, name)
-		if prefix, isActor := strings.CutPrefix(name, actor.Grain("")); isActor {
+		if prefix, isActor := strings.CutPrefix(name, app.ActorGrain("")); isActor {
 			err = s.recallActors(ctx, prefix)
 		} else {
 			err = s.recallKeys(ctx, name)

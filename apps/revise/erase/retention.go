@@ -13,6 +13,9 @@ import (
 	"github.com/granary-dev/granary/apps/registry"
 	"github.com/granary-dev/granary/cluster/history/expiry"
 	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds"
+	"github.com/granary-dev/granary/grains/app/kinds/casekind"
+	"github.com/granary-dev/granary/grains/app/kinds/registrykind"
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/grains/app/spec"
 	"github.com/granary-dev/granary/grains/system/review"
@@ -111,7 +114,7 @@ func (c Cleaner) sweepDeleted(ctx context.Context, shard uint64) error {
 		return fmt.Errorf("cannot list the apps: %w", err)
 	}
 	listed := spec.Names(index)
-	for _, kind := range app.OwnedKinds() {
+	for _, kind := range kinds.Owned() {
 		err := expiry.EachOwner(ctx, c.Grains.Caller, shard, kind, func(name, _ string) (err error) {
 			if slices.Contains(listed, name) || !spec.ValidApp(name) {
 				return nil
@@ -148,7 +151,7 @@ func (c Cleaner) deleteIdle(ctx context.Context, name string, shards []uint64, n
 	if err != nil {
 		return err
 	}
-	for _, e := range app.Expiring(a.State) {
+	for _, e := range registrykind.Expiring(a.State) {
 		if names != nil && !slices.Contains(names, e.Name) {
 			continue
 		}
@@ -158,7 +161,7 @@ func (c Cleaner) deleteIdle(ctx context.Context, name string, shards []uint64, n
 			failed = cmp.Or(failed, c.DeleteIdleUnder(ctx, a, e, shard, prefix, now))
 		}
 	}
-	for _, declared := range app.ExpiringActors(a.State) {
+	for _, declared := range registrykind.ExpiringActors(a.State) {
 		for i := 0; i < len(shards) && (names == nil || slices.Contains(names, declared.Name)); i++ {
 			failed = cmp.Or(failed, c.Actors.Expire(ctx, name, declared, shards[i], now))
 		}
@@ -170,7 +173,7 @@ func (c Cleaner) deleteIdle(ctx context.Context, name string, shards []uint64, n
 func (s *Service) DeleteIdleUnder(ctx context.Context, a *registry.App, e *appv1.EntitySpec, shard uint64,
 	prefix string, now int64,
 ) error {
-	if app.OwnsCases(a.State, e.Name) {
+	if casekind.OwnsCases(a.State, e.Name) {
 		return s.deleteIdleOwners(ctx, a.Active.Spec.App, shard, prefix, now-e.TtlMicros)
 	}
 	_, err := expiry.DeleteIdleUnder(ctx, s.Grains.Caller, shard, app.EntityKind, prefix,
@@ -209,10 +212,10 @@ func (c Cleaner) ExpireSoon(ctx context.Context, name string) error {
 				due, checked[name] = append(due, name), now
 			}
 		}
-		for _, e := range app.Expiring(a.State) {
+		for _, e := range registrykind.Expiring(a.State) {
 			check(e.Name, e.TtlMicros)
 		}
-		for _, declared := range app.ExpiringActors(a.State) {
+		for _, declared := range registrykind.ExpiringActors(a.State) {
 			check(declared.Name, declared.TtlMicros)
 		}
 		if len(due) > 0 {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/granary-dev/granary/apps/registry"
 	"github.com/granary-dev/granary/apps/stored/eventlog"
-	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds/casekind"
 	"github.com/granary-dev/granary/grains/app/plan"
 )
 
@@ -110,7 +110,7 @@ func (s *survey) casesOf(ctx context.Context, owner string) (all []string, _ err
 		if _, isFound := s.found[owner][r.Seq]; !isFound && !s.erased[owner] {
 			continue
 		}
-		keys, err := app.CasesOf(s.app.App, &r.Record)
+		keys, err := casekind.CasesOf(s.app.App, &r.Record)
 		if err != nil {
 			return nil, err
 		}

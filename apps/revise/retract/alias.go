@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/granary-dev/granary/apps/stored/entities"
-	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds/entitykind"
 	"github.com/granary-dev/granary/grains/app/plan"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
@@ -81,7 +81,7 @@ func (r *retractor) completeClaims(ctx context.Context, messages []*pb.RetractEv
 	cases, err := entities.Cases(ctx, r.Grains, aliases)
 	for i, c := range cases {
 		if len(c.Forwarded) == 0 {
-			claimants[i].Keys = append(claimants[i].Keys, app.LabelHash(aliases[i], ""))
+			claimants[i].Keys = append(claimants[i].Keys, entitykind.LabelHash(aliases[i], ""))
 		}
 	}
 	return err

@@ -21,7 +21,7 @@ import (
 // ownedEvent is a stored event that a call retracts.
 type ownedEvent struct {
 	eventlog.Event
-	// rowLabel, if set, is all that is retracted of the event. The seq is then an [app.RowLabelSeq].
+	// rowLabel, if set, is all that is retracted of the event. The seq is then an [entitykind.RowLabelSeq].
 	rowLabel *pb.RowLabel
 	// remainingLabels counts the labels that the record held before this call.
 	remainingLabels uint32

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/granary-dev/granary/apps/stored/entities"
-	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds/entitykind"
 	"github.com/granary-dev/granary/grains/app/plan"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
@@ -47,7 +47,7 @@ func (r *retractor) addLabelledKeys(ctx context.Context, messages []*pb.RetractE
 				continue
 			}
 			for _, key := range append(r.app.EveryKey(opened.Event), l.Key) {
-				m.Keys = append(m.Keys, app.LabelHash(key, l.Label.Name))
+				m.Keys = append(m.Keys, entitykind.LabelHash(key, l.Label.Name))
 			}
 		}
 	}

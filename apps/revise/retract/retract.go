@@ -19,6 +19,7 @@ import (
 	"github.com/granary-dev/granary/grains/app"
 	"github.com/granary-dev/granary/grains/app/aggregate"
 	"github.com/granary-dev/granary/grains/app/eval"
+	"github.com/granary-dev/granary/grains/app/kinds/entitykind"
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/grains/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -237,8 +238,8 @@ func (r *retractor) commit(ctx context.Context, batch []*ownedEvent) (done bool,
 	done = true
 	for i, result := range results {
 		switch refusal := answer.Outcome(result.Outcome, result.Reason); {
-		case result.Reason == app.AlreadyRetracted:
-		case result.Reason == app.Outdated:
+		case result.Reason == entitykind.AlreadyRetracted:
+		case result.Reason == entitykind.Outdated:
 			done = false
 		case refusal != nil:
 			err = refusal
@@ -295,8 +296,8 @@ func (r *retractor) message(ctx context.Context, e *ownedEvent) (*pb.RetractEven
 		m.Timers = append(m.Timers, &pb.TimerSignal{Key: signal.Key, Name: signal.Name, Retracted: signal.Input.Id})
 	}
 	ids, labels := r.labelsOf(e)
-	m.Labels, m.FalseLabels = labels, app.LabelIDs(e.RowLabels)
-	app.SetOrigins(m.Labels, e.Event.Event)
+	m.Labels, m.FalseLabels = labels, entitykind.LabelIDs(e.RowLabels)
+	entitykind.SetOrigins(m.Labels, e.Event.Event)
 	if e.Judgment != nil {
 		m.Decision, m.Time, m.Review = e.Decision, e.Time, e.Review
 	}

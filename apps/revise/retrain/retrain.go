@@ -21,6 +21,7 @@ import (
 	"github.com/granary-dev/granary/cluster/routing/shardcall"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds/trainerkind"
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/grains/app/rollout"
 	"github.com/granary-dev/granary/grains/app/spec"
@@ -55,7 +56,7 @@ var outdatedMethod = shardcall.NewPeek("granary.entity.v1/Outdated",
 		res := &pb.OutdatedResponse{InputsVersion: s.InputsVersion, Training: s.Training,
 			Busy: s.Fitting != nil || len(s.Rollout.GetCandidates()) > 0}
 		if req.Order != nil {
-			res.Examples = app.OutdatedExamples(s, req)
+			res.Examples = trainerkind.OutdatedExamples(s, req)
 		}
 		for _, h := range s.Rollout.GetHistories() {
 			res.Histories = append(res.Histories, summarize(s, h))

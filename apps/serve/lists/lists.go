@@ -19,6 +19,7 @@ import (
 	"github.com/granary-dev/granary/cluster/routing/shardcall"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds/listkind"
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/grains/app/spec"
 	"github.com/granary-dev/granary/grains/app/table"
@@ -148,8 +149,9 @@ func (s *Service) listChange(req *appv1.ChangeListsRequest) (*pb.ChangeLists, er
 	switch d := req.Duration.AsDuration(); {
 	case !change.Remove && !change.Blocked && req.Action != appv1.ListAction_LIST_ACTION_ALLOW:
 		return nil, answer.Invalid(InvalidList, "action", "must be block, allow or unlist")
-	case len(req.Keys) == 0 || len(req.Keys) > app.MaxListed:
-		return nil, answer.Invalid(registry.InvalidKey, "keys", "has %d keys; give 1 to %d", len(req.Keys), app.MaxListed)
+	case len(req.Keys) == 0 || len(req.Keys) > listkind.MaxListed:
+		return nil, answer.Invalid(registry.InvalidKey, "keys", "has %d keys; give 1 to %d", len(req.Keys),
+			listkind.MaxListed)
 	case req.Duration == nil:
 	case change.Remove:
 		return nil, answer.Invalid(InvalidList, "duration", "applies only to block and allow")

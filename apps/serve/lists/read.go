@@ -9,6 +9,7 @@ import (
 	"github.com/granary-dev/granary/apps/registry"
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds/listkind"
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/grains/app/spec"
 	"github.com/granary-dev/granary/grains/app/table"
@@ -17,7 +18,7 @@ import (
 )
 
 // Sizes of the caches of parts and of states.
-const listCacheBytes, listStateBytes = 2 * app.MaxListBytes, 32 << 20
+const listCacheBytes, listStateBytes = 2 * listkind.MaxListBytes, 32 << 20
 
 type listsState struct {
 	*pb.Lists

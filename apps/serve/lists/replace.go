@@ -16,6 +16,7 @@ import (
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/cluster/routing/shardcall"
 	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds/listkind"
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/grains/app/spec"
 	"github.com/granary-dev/granary/grains/app/table"
@@ -189,7 +190,8 @@ func (s *Service) readPages(ctx context.Context, l *namedList, keys []string) (r
 
 // checkSize refuses a list before its parts are written.
 func (l *namedList) checkSize(rows []table.Row, parts table.Parts) error {
-	err := app.CheckListSize(l.all, &pb.NamedList{Spec: l.Declared, Rows: uint32(len(rows)), Bytes: uint64(parts.Bytes())})
+	err := listkind.CheckListSize(l.all,
+		&pb.NamedList{Spec: l.Declared, Rows: uint32(len(rows)), Bytes: uint64(parts.Bytes())})
 	if err != nil {
 		return answer.Invalid(InvalidList, "rows", "%v", err)
 	}

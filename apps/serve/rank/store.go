@@ -12,6 +12,7 @@ import (
 	"github.com/granary-dev/granary/cluster/routing/shardcall"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds/listkind"
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/grains/app/ranking"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -180,7 +181,7 @@ func (r *rankStore) Lists() (*plan.Lists, bool) {
 	})
 	// The node refreshes its kept copy even while it ranks nothing, so that one has the latest blocks.
 	if value == nil || degraded && r.kept(grain) != nil {
-		return app.LastLists(r.kept, declared, r.Grains.Clock.Now().UnixMicro()), true
+		return listkind.LastLists(r.kept, declared, r.Grains.Clock.Now().UnixMicro()), true
 	}
 	return value.(*plan.Lists).Fresh(), degraded
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/granary-dev/granary/apps/registry"
 	"github.com/granary-dev/granary/apps/serve/read"
 	"github.com/granary-dev/granary/cluster/routing/answer"
-	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds/casekind"
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/grains/app/spec"
 	"github.com/granary-dev/granary/grains/system/review"
@@ -51,7 +51,7 @@ func (s Service) findDecision(ctx context.Context, id *appv1.ExplainDecisionRequ
 // asReview returns what the queue would hold for the decision and its latest label.
 func (d *decision) asReview() *pb.Review {
 	r := &pb.Review{Opened: &pb.OpenReview{Event: d.Opened}}
-	label := app.ReviewLabel(d.app.Active.Event(d.Opened.Event.Type))
+	label := casekind.ReviewLabel(d.app.Active.Event(d.Opened.Event.Type))
 	for _, v := range d.Verdicts {
 		if label != nil && v.Label == label.Id && v.Latest != nil {
 			r.Mark, r.Marked = &pb.MarkReview{Fraud: v.Latest.Value, Time: v.Latest.Time}, v.Latest.Arrived

@@ -12,6 +12,7 @@ import (
 	"github.com/granary-dev/granary/apps/registry"
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds/casekind"
 	"github.com/granary-dev/granary/grains/app/spec"
 	"github.com/granary-dev/granary/grains/system/review"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
@@ -107,7 +108,7 @@ func (s Service) labelPayment(ctx context.Context, o *pb.OpenReview, m *pb.MarkR
 
 // labelOf returns the name of the label that a mark sends, or "".
 func labelOf(a *registry.App, o *pb.OpenReview) string {
-	if label := app.ReviewLabel(a.Active.Event(o.Event.Event.Type)); label != nil && !o.Repeat {
+	if label := casekind.ReviewLabel(a.Active.Event(o.Event.Event.Type)); label != nil && !o.Repeat {
 		return label.Name
 	}
 	return ""

@@ -10,6 +10,7 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/routing/shardcall"
 	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds/casekind"
 	"github.com/granary-dev/granary/grains/app/plan"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
@@ -24,7 +25,7 @@ var claimsMethod = shardcall.NewPeek("granary.entity.v1/Claims",
 			}
 			c := state.(*pb.Case)
 			for _, claim := range c.Claims {
-				if claim == app.ClaimInForce(c, claim.Id) {
+				if claim == casekind.ClaimInForce(c, claim.Id) {
 					res.Claims = append(res.Claims, &pb.Labelling{Key: key, Label: proto.CloneOf(claim)})
 				}
 			}

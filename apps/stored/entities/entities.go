@@ -12,6 +12,7 @@ import (
 	"github.com/granary-dev/granary/grains/app"
 	"github.com/granary-dev/granary/grains/app/aggregate"
 	"github.com/granary-dev/granary/grains/app/eval"
+	"github.com/granary-dev/granary/grains/app/kinds/casekind"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
@@ -173,5 +174,5 @@ func Resolve(ctx context.Context, g *shardcall.Grains, opened *pb.Open) (*pb.Ope
 	if r == nil {
 		return nil, err
 	}
-	return app.ResolveStored(opened, &r.Record)
+	return casekind.ResolveStored(opened, &r.Record)
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/routing/shardcall"
 	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds/entitykind"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
@@ -19,7 +20,7 @@ type RecordID struct {
 
 // RowLabelID returns the id under which the label with an index in a record is retracted.
 func (id RecordID) RowLabelID(index int) RecordID {
-	return RecordID{Owner: id.Owner, Seq: app.RowLabelSeq(id.Seq, index)}
+	return RecordID{Owner: id.Owner, Seq: entitykind.RowLabelSeq(id.Seq, index)}
 }
 
 // FirstRetraction returns the journal time at which an app's first retraction started, or 0.
@@ -32,9 +33,9 @@ func FirstRetraction(ctx context.Context, g *shardcall.Grains, name string) (int
 var retractedMethod = shardcall.NewPeek("granary.entity.v1/Retracted",
 	func(p actors.Peeker, req *pb.RetractedRequest) (*pb.RetractedResponse, error) {
 		res := &pb.RetractedResponse{}
-		matches := app.Retracted
+		matches := entitykind.Retracted
 		if req.KeepsId {
-			matches = app.KeepsID
+			matches = entitykind.KeepsID
 		}
 		var owner *pb.Entity
 		for i, key := range req.Keys {

@@ -16,6 +16,7 @@ import (
 	"github.com/granary-dev/granary/cluster/history/scan"
 	"github.com/granary-dev/granary/cluster/routing/shardcall"
 	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds/entitykind"
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/grains/app/wire"
 	"github.com/granary-dev/granary/internal/entry"
@@ -196,5 +197,5 @@ func DecodeReply(reply []byte) (*pb.Stored, []*pb.RowLabel, error) {
 	}
 	var r pb.Routing
 	err = r.UnmarshalVTUnsafe(packed.Value)
-	return app.Reply(&r), r.RowLabels, err
+	return entitykind.Reply(&r), r.RowLabels, err
 }

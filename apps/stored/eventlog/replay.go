@@ -7,6 +7,7 @@ import (
 	"github.com/granary-dev/granary/cluster/routing/shardcall"
 	"github.com/granary-dev/granary/grains/app"
 	"github.com/granary-dev/granary/grains/app/aggregate"
+	"github.com/granary-dev/granary/grains/app/kinds/entitykind"
 	"github.com/granary-dev/granary/internal/entry"
 )
 
@@ -57,7 +58,7 @@ func ReplayAll(r *aggregate.Replay, records []Record) error {
 func replay(r *aggregate.Replay, next, all iter.Seq2[Record, error]) error {
 	for record, err := range next {
 		if err == nil {
-			err = app.ReplayRecord(r, record.Type, record.Payload, record.Value)
+			err = entitykind.ReplayRecord(r, record.Type, record.Payload, record.Value)
 		}
 		if err != nil {
 			return err

@@ -19,6 +19,7 @@ import (
 	"github.com/granary-dev/granary/cluster/history/columns"
 	"github.com/granary-dev/granary/cluster/history/scan"
 	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds/registrykind"
 	"github.com/granary-dev/granary/grains/app/plan"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 	scanv1 "github.com/granary-dev/granary/proto/granary/scan/v1"
@@ -68,7 +69,7 @@ func (r *Reader) ExpiredBefore(v *pb.Version) func(*pb.SeriesSpec) int64 {
 	return func(series *pb.SeriesSpec) int64 {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		return max(r.expiredBefore, app.ExpiredWithOwners(r.App.State, v, series, r.Locate.Apps.Now().UnixMicro()))
+		return max(r.expiredBefore, registrykind.ExpiredWithOwners(r.App.State, v, series, r.Locate.Apps.Now().UnixMicro()))
 	}
 }
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/granary-dev/granary/apps/analyze/training"
 	"github.com/granary-dev/granary/apps/stored/entities"
-	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds/orderkind"
 	"github.com/granary-dev/granary/grains/app/plan"
 )
 
@@ -74,7 +74,7 @@ func (r *Reader) loadOrder(ctx context.Context) error {
 // those came later, or because its keys had moved on.
 func (r *Reader) unorderedColumns(e training.Event, declared *plan.Event, at int64) (columns []int) {
 	var incomplete []uint32
-	all := app.MissedEvents(r.order.Load(), at)
+	all := orderkind.MissedEvents(r.order.Load(), at)
 	if !all {
 		incomplete = plan.IncompleteValues(e.Judgment.GetValues())
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/granary-dev/granary/cluster/history/scan"
 	"github.com/granary-dev/granary/cluster/routing/shardcall"
 	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds/entitykind"
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/internal/bloom"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -76,12 +77,12 @@ func (x *retractionIndex) mayHave(row *scan.Row) bool {
 // add takes the record of a retraction, and its payload.
 func (x *retractionIndex) add(row *scan.Row, e *pb.RetractEvent) {
 	for _, seq := range append(e.Rechecks, e.Seq) {
-		x.records.AddHash(xxhash.Sum64(row.Key) + app.RecordSeq(seq))
+		x.records.AddHash(xxhash.Sum64(row.Key) + entitykind.RecordSeq(seq))
 		if len(x.hashes) <= group.MaxSeparate {
-			x.hashes = append(x.hashes, group.RecordHash(row.Key, app.RecordSeq(seq)))
+			x.hashes = append(x.hashes, group.RecordHash(row.Key, entitykind.RecordSeq(seq)))
 		}
 	}
-	x.addScope(app.ScopeOf(e, row.Time))
+	x.addScope(entitykind.ScopeOf(e, row.Time))
 }
 
 func (x *retractionIndex) addScope(e *pb.RetractionScope) {
@@ -130,7 +131,7 @@ func (x *retractionIndex) spanAt(of subject, arrived int64) *span {
 
 // countedLabel reports whether a key may have had a retracted value of a label at a journal time.
 func (x *retractionIndex) countedLabel(key, label string, arrived int64) bool {
-	hash := app.LabelHash(key, label)
+	hash := entitykind.LabelHash(key, label)
 	gave := func(event string) bool { return x.spanAt(subject{event, oneKey, hash}, arrived) != nil }
 	return x.spanAt(subject{scope: allLabels}, arrived) != nil || slices.ContainsFunc(x.types, gave)
 }

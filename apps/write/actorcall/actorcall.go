@@ -16,8 +16,9 @@ import (
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/cluster/routing/shardcall"
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/grains/app/actor"
+	"github.com/granary-dev/granary/grains/app"
 	"github.com/granary-dev/granary/grains/app/document"
+	"github.com/granary-dev/granary/grains/app/kinds/actorkind"
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/grains/app/script"
 	"github.com/granary-dev/granary/grains/app/spec"
@@ -83,7 +84,7 @@ func (s *Service) Prepare(ctx context.Context, req *appv1.CallActorRequest) (eve
 			return event, cmp.Or(err, refusal)
 		}
 	}
-	event, err = s.Grains.Event(actor.Grain(key), &pb.Call{Method: req.Method, Args: document.JSON(args)})
+	event, err = s.Grains.Event(app.ActorGrain(key), &pb.Call{Method: req.Method, Args: document.JSON(args)})
 	event.ID, event.Source = req.RequestId, sourceOf(a)
 	return event, err
 }
@@ -106,13 +107,13 @@ func grainKey(app, name, key string) (string, error) {
 	if err != nil {
 		return "", answer.Invalid(registry.InvalidKey, "key", "%v", err)
 	}
-	return actor.Prefix(app, name) + key, nil
+	return actorkind.Prefix(app, name) + key, nil
 }
 
 func parseArguments(text string) (*pb.Node, error) {
-	if len(text) > actor.MaxArgumentBytes {
+	if len(text) > actorkind.MaxArgumentBytes {
 		return nil, answer.Invalid(answer.RequestTooLarge, "arguments", "have %d bytes; at most %d are allowed", len(text),
-			actor.MaxArgumentBytes)
+			actorkind.MaxArgumentBytes)
 	}
 	args, err := document.Parse(cmp.Or(text, document.Object))
 	switch {
@@ -162,17 +163,17 @@ func checkMethod(a *registry.App, req *appv1.CallActorRequest, args *pb.Node) er
 
 var knowsMethod = shardcall.NewPeek("granary.actor.v1/Knows", func(p actors.Peeker, req *pb.Retry) (*pb.Retry, error) {
 	source, id, _ := strings.Cut(req.Id, "/")
-	known, err := p.Knows(actor.Kind, req.Key, source, id)
+	known, err := p.Knows(app.ActorKind, req.Key, source, id)
 	return &pb.Retry{Known: known}, err
 })
 
 // repeats reports whether an earlier version has taken a call, whose retry must then get the first result.
 func (s *Service) repeats(ctx context.Context, a *registry.App, key, id string) (bool, error) {
-	_, inactive := s.Grains.Kind(actor.Kind)
+	_, inactive := s.Grains.Kind(app.ActorKind)
 	if id == "" || a.Newest().Number == 1 || inactive != nil {
 		return false, nil //nolint:nilerr // no actor exists before its kind is active
 	}
-	res, err := knowsMethod.OnGrain(ctx, s.Grains.Caller, grains.Ref{Kind: actor.Kind, Key: key},
+	res, err := knowsMethod.OnGrain(ctx, s.Grains.Caller, grains.Ref{Kind: app.ActorKind, Key: key},
 		&pb.Retry{Key: key, Id: sourceOf(a) + "/" + id})
 	return res.GetKnown(), err
 }
@@ -188,7 +189,7 @@ func explainWait(err error) error {
 
 // Respond turns the result of an event from [Service.Prepare] into the response to its call.
 func Respond(r *actors.Result, req *appv1.CallActorRequest) (*appv1.CallActorResponse, error) {
-	result := &pb.Result{Status: pb.Status_STATUS_DELETED, Text: actor.DeletedReason}
+	result := &pb.Result{Status: pb.Status_STATUS_DELETED, Text: actorkind.DeletedReason}
 	switch {
 	case r.Outcome == actors.Rejected:
 		result = &pb.Result{Status: pb.Status_STATUS_REJECTED, Text: r.Reason}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/apps/analyze/monitor"
-	"github.com/granary-dev/granary/grains/app/actor"
+	"github.com/granary-dev/granary/grains/app/kinds/actorkind"
 	"github.com/granary-dev/granary/internal/problem"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
@@ -117,7 +117,8 @@ func TestThenGetsEveryEnding(t *testing.T) {
 	n.wantCall("b close", `"closed"`)
 	for _, want := range []string{`[["note",1,null],["refuse",null,"no"],`,
 		`["crash",null,"a.star:10: floored division by zero"],`,
-		`["missing",null,"a.star: unknown method`, `["forward","from c",null],["wait",null,"` + actor.DeletedReason + `"]]`} {
+		`["missing",null,"a.star: unknown method`,
+		`["forward","from c",null],["wait",null,"` + actorkind.DeletedReason + `"]]`} {
 		if got := n.get("k"); !strings.Contains(got.Json, want) || len(got.Requests) > 0 {
 			t.Errorf("got %v, want %s", got, want)
 		}
@@ -198,7 +199,7 @@ def _count(ctx):
 	n.wantLog("k", `[]`)
 	n.advance(time.Minute)
 	n.wantLog("k", `["a","b"]`)
-	for first := 0; first < actor.MaxPending; first += 1000 {
+	for first := 0; first < actorkind.MaxPending; first += 1000 {
 		n.wantCall(fmt.Sprintf(`m many {"first":%d}`, first), "null")
 	}
 	n.wantCall(`m many {"first":0}`, "null")
@@ -233,7 +234,7 @@ def vanish(ctx):
 	if got := n.get("k"); got.Exists || got.Json != `{"log":[]}` || n.status().DroppedResults != 1 {
 		t.Errorf("got %v and %v", got, n.status())
 	}
-	n.advance(actor.RetryWindow)
+	n.advance(actorkind.RetryWindow)
 	slices.Sort(n.erased)
 	n.want(fmt.Sprint(n.erased, n.published), `[t/a/f t/a/k] [granary.outlet k {"closed":[1]}]`)
 	n.wantLog("v", `["reborn"]`)
@@ -250,7 +251,7 @@ func TestTTLTellsWaitersAndSparesTimers(t *testing.T) {
 	n.advance(2 * time.Minute)
 	n.expire()
 	n.want(fmt.Sprint(n.erased), "[t/a/idle]")
-	n.wantLog("k", `[1,["wait",null,"`+actor.DeletedReason+`"]]`)
+	n.wantLog("k", `[1,["wait",null,"`+actorkind.DeletedReason+`"]]`)
 }
 
 func TestResultForAnErasedActorLeavesNoGrain(t *testing.T) {
@@ -294,7 +295,7 @@ func TestEndlessCallsAreStopped(t *testing.T) {
 		n := start(t, loops)
 		n.wantCall(call, "null")
 		turns, status := n.shard.Stats().Turns, n.status()
-		if turns > 4*actor.MaxChainCalls || !strings.Contains(status.LastRunaway.GetReason(), "without end") {
+		if turns > 4*actorkind.MaxChainCalls || !strings.Contains(status.LastRunaway.GetReason(), "without end") {
 			t.Errorf("%s: %d turns, and %v", call, turns, status)
 		}
 		n.wantCall(`k count {"left":3}`, "null")
@@ -323,14 +324,14 @@ func TestChainOfLargeCallsIsStoppedEarly(t *testing.T) {
 	n.wantCall("k echo", "null")
 	n.want(n.status().LastRunaway.GetReason(),
 		"a.star:2: ctx.call: the turns that descend from one call or timer have written")
-	if turns := n.shard.Stats().Turns; turns > actor.MaxChainBytes/50000+20 {
+	if turns := n.shard.Stats().Turns; turns > actorkind.MaxChainBytes/50000+20 {
 		t.Errorf("the calls were stopped after %d turns", turns)
 	}
 }
 
 func TestStateLimitStillLetsTheStateShrink(t *testing.T) {
 	n := start(t, "def grow(ctx):\n  ctx.state['log'].append('x' * 250000)\ndef shrink(ctx):\n  ctx.state['log'].pop()\n")
-	for range actor.MaxStateBytes / 250000 {
+	for range actorkind.MaxStateBytes / 250000 {
 		n.wantCall("k grow", "null")
 	}
 	n.wantCall("k grow", "SCRIPT_FAILED: a.star:1: grow: the state would take more than 8 MiB")

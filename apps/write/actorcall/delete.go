@@ -8,7 +8,7 @@ import (
 	"github.com/granary-dev/granary/cluster/routing/shardcall"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/app"
-	"github.com/granary-dev/granary/grains/app/actor"
+	"github.com/granary-dev/granary/grains/app/kinds/actorkind"
 	"github.com/granary-dev/granary/internal/pace"
 	pb "github.com/granary-dev/granary/proto/granary/actor/v1"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -35,9 +35,9 @@ func (s *Service) Delete(ctx context.Context, req *appv1.DeleteActorRequest) (*a
 	return &appv1.DeleteActorResponse{Existed: deleted.GetRecords() > 0}, err
 }
 
-// DeleteGrain is RetentionService.DeleteGrain for a key of [actor.Kind].
+// DeleteGrain is RetentionService.DeleteGrain for a key of [app.ActorKind].
 func (s *Service) DeleteGrain(ctx context.Context, key string) (*v1.DeleteGrainResponse, error) {
-	name, _, _ := actor.SplitKey(key)
+	name, _, _ := actorkind.SplitKey(key)
 	_, err := s.Apps.Load(ctx, name)
 	switch {
 	case err == nil:
@@ -45,12 +45,12 @@ func (s *Service) DeleteGrain(ctx context.Context, key string) (*v1.DeleteGrainR
 	case answer.Of(err).Reason != answer.UnknownApp:
 		return nil, err
 	}
-	return s.Grains.DeleteGrain(ctx, grains.Ref{Kind: actor.Kind, Key: key}) // it has no app, so no caller waits
+	return s.Grains.DeleteGrain(ctx, grains.Ref{Kind: app.ActorKind, Key: key}) // it has no app, so no caller waits
 }
 
 // erase first leaves a marker, by which a restore tells this deletion from an expiry.
 func (s *Service) erase(ctx context.Context, key string) (*v1.DeleteGrainResponse, error) {
-	grain := grains.Ref{Kind: actor.Kind, Key: key}
+	grain := grains.Ref{Kind: app.ActorKind, Key: key}
 	_, err := s.Grains.CommitToAll(ctx, &entityv1.Deletion{}, app.DeletionMarker(grain).String())
 	if err != nil {
 		return nil, err
@@ -80,7 +80,7 @@ type idleResponse struct {
 
 var idleMethod = shardcall.NewRead("granary.actor.v1/Idle", shardcall.JSON,
 	func(shard *actors.Shard, q *idleRequest) (*idleResponse, error) {
-		idle, next, err := shard.IdleUnder(actor.Kind, q.Prefix, q.After, q.Since)
+		idle, next, err := shard.IdleUnder(app.ActorKind, q.Prefix, q.After, q.Since)
 		return &idleResponse{Idle: idle, Next: next}, err
 	})
 
@@ -89,7 +89,7 @@ func (s *Service) Expire(ctx context.Context, name string, declared *appv1.Actor
 	if now == 0 {
 		return nil
 	}
-	return s.ExpireUnder(ctx, shard, actor.Prefix(name, declared.Name), now-declared.TtlMicros)
+	return s.ExpireUnder(ctx, shard, actorkind.Prefix(name, declared.Name), now-declared.TtlMicros)
 }
 
 // ExpireUnder erases a shard's actors whose grain keys have a prefix, and that have been idle since before a time.
@@ -112,7 +112,7 @@ func (s *Service) ExpireUnder(ctx context.Context, shard uint64, prefix string, 
 func (s *Service) eraseIdle(ctx context.Context, idle []actors.ListedGrain) (err error) {
 	events := make([]actors.Event, len(idle))
 	for i, g := range idle {
-		events[i], err = s.Grains.Event(actor.Grain(g.Key), &pb.Erase{IdleSince: g.Seq})
+		events[i], err = s.Grains.Event(app.ActorGrain(g.Key), &pb.Erase{IdleSince: g.Seq})
 		if err != nil {
 			return err
 		}

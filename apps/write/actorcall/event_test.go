@@ -6,7 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/granary-dev/granary/grains/app/actor"
+	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds/actorkind"
 	pb "github.com/granary-dev/granary/proto/granary/actor/v1"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
@@ -142,7 +143,7 @@ func TestSendSurvivesLostAndRepeatedAttempts(t *testing.T) {
 	n.wantLog("k", `[null,null]`)
 
 	for _, o := range box.Queue { // as if the report had been lost
-		must(n.Grains.CommitToAll(t.Context(), o, actor.OutboxKind+"/"+key))
+		must(n.Grains.CommitToAll(t.Context(), o, app.OutboxKind+"/"+key))
 	}
 	n.dispatch()
 	must(0, n.Outbox.Report(t.Context(), key, &pb.Attempted{Results: []*pb.Result{{Request: box.Queue[0].Request.Id}}}))
@@ -194,7 +195,7 @@ def on_%s(ctx, event, decision):
 		must(0, n.send(sent, fields, false))
 		n.dispatch()
 		turns := n.shard.Stats().Turns
-		if turns > 12*actor.MaxChainCalls || !strings.Contains(n.status().LastRunaway.GetReason(), "without end") {
+		if turns > 12*actorkind.MaxChainCalls || !strings.Contains(n.status().LastRunaway.GetReason(), "without end") {
 			t.Errorf("%s: %d turns, and %v", event, turns, n.status())
 		}
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/grains/app"
-	"github.com/granary-dev/granary/grains/app/actor"
 	"github.com/granary-dev/granary/grains/app/document"
+	"github.com/granary-dev/granary/grains/app/kinds/actorkind"
 	"github.com/granary-dev/granary/grains/app/script"
 	"github.com/granary-dev/granary/internal/entry"
 	pb "github.com/granary-dev/granary/proto/granary/actor/v1"
@@ -42,7 +42,7 @@ func (s *Service) ListCalls(ctx context.Context, req *appv1.ListActorCallsReques
 		return res, nil
 	}
 	read := actors.History{Key: key, To: max(req.BeforeSeq, 1) - 1, NewestFirst: true, Limit: limit + 1}
-	for r, err := range s.Grains.Records(ctx, s.Grains.Table().Shard("", actor.Kind, key), actor.Kind, read) {
+	for r, err := range s.Grains.Records(ctx, s.Grains.Table().Shard("", app.ActorKind, key), app.ActorKind, read) {
 		if err != nil && len(res.Calls) > 0 && answer.Of(err).Reason == answer.Outcome(actors.Expired, "").Reason {
 			break
 		}
@@ -136,10 +136,10 @@ func describeResult(result *pb.Result, senderKind, sender string) *appv1.ActorCa
 	call := &appv1.ActorCall{Json: script.ResultArguments(document.Object, result)}
 	switch q := result.Outbound; {
 	case q != nil && q.Then == "":
-		sender, call.Method = actor.Destination(q), actor.Operation(q)
+		sender, call.Method = actorkind.Destination(q), actorkind.Operation(q)
 	case q != nil:
-		sender = actor.Destination(q)
-	case senderKind != actor.Kind:
+		sender = actorkind.Destination(q)
+	case senderKind != app.ActorKind:
 		sender = "a deleted actor"
 	}
 	call.Caller = "result from " + sender

@@ -14,7 +14,8 @@ import (
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/app"
-	"github.com/granary-dev/granary/grains/app/actor"
+	"github.com/granary-dev/granary/grains/app/kinds"
+	"github.com/granary-dev/granary/grains/app/kinds/registrykind"
 	"github.com/granary-dev/granary/internal/entry"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
@@ -42,7 +43,7 @@ func must[T any](value T, err error) T {
 func start(t *testing.T, script string) *node { return startWith(t, appFile, script) }
 
 func startWith(t *testing.T, file, script string) *node {
-	n, catalog := &node{t: t}, must(grains.NewCatalog(app.Kinds()...))
+	n, catalog := &node{t: t}, must(grains.NewCatalog(kinds.All()...))
 	n.shard = must(memshard.Open(memshard.Config{Catalog: catalog, Start: time.Unix(1e9, 0), MaxBytes: 256 << 20,
 		Observe: n.observe}))
 	t.Cleanup(func() { _ = n.shard.Close() })
@@ -61,7 +62,7 @@ func (n *node) observe(r *entry.Record) {
 	}
 	for _, e := range r.Effects {
 		message := &appv1.ActorMessage{}
-		if e.Stream == actor.Stream && message.UnmarshalVT(e.Payload) == nil {
+		if e.Stream == app.ActorStream && message.UnmarshalVT(e.Payload) == nil {
 			n.published = append(n.published, fmt.Sprint(r.Kind, " ", message.Key, " ", message.Json))
 		}
 	}
@@ -150,6 +151,6 @@ func (n *node) retry(letter actors.DeadLetterAt) actors.Result {
 }
 
 func (n *node) expire() {
-	declared := app.ExpiringActors(must(n.Registry.Read(n.t.Context(), "t")).State)[0]
+	declared := registrykind.ExpiringActors(must(n.Registry.Read(n.t.Context(), "t")).State)[0]
 	must(0, n.Actors.Expire(n.t.Context(), "t", declared, 1, n.shard.Now().UnixMicro()))
 }

@@ -13,8 +13,9 @@ import (
 	"github.com/granary-dev/granary/apps/write/outbox"
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/cluster/routing/shardcall"
-	"github.com/granary-dev/granary/grains/app/actor"
+	"github.com/granary-dev/granary/grains/app"
 	"github.com/granary-dev/granary/grains/app/document"
+	"github.com/granary-dev/granary/grains/app/kinds/actorkind"
 	"github.com/granary-dev/granary/grains/app/script"
 	pb "github.com/granary-dev/granary/proto/granary/actor/v1"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -72,11 +73,11 @@ func (s *Service) addFailures(ctx context.Context, key string, requests []*pb.Re
 	ctx = shardcall.WithDeadline(ctx, s.Grains.Clock.Now().Add(timeout))
 	asked := map[string]bool{}
 	for i, q := range requests {
-		if q.To != "" || len(asked) == maxOutboxes || asked[actor.OutboxKey(key, q)] {
+		if q.To != "" || len(asked) == maxOutboxes || asked[actorkind.OutboxKey(key, q)] {
 			continue
 		}
-		asked[actor.OutboxKey(key, q)] = true
-		box, err := s.Outbox.Read(ctx, actor.OutboxKey(key, q))
+		asked[actorkind.OutboxKey(key, q)] = true
+		box, err := s.Outbox.Read(ctx, actorkind.OutboxKey(key, q))
 		if err != nil {
 			return
 		}
@@ -89,7 +90,7 @@ func (s *Service) fetch(ctx context.Context, req *appv1.GetActorRequest) (*actor
 	if err != nil {
 		return nil, err
 	}
-	kind, err := s.Grains.Kind(actor.Kind)
+	kind, err := s.Grains.Kind(app.ActorKind)
 	if err != nil {
 		return nil, err
 	}
@@ -100,7 +101,7 @@ func (s *Service) fetch(ctx context.Context, req *appv1.GetActorRequest) (*actor
 		}
 		get.AtTime = max(req.At.AsTime().UnixMicro(), 1)
 	}
-	return get, s.Grains.Fetch(ctx, s.Grains.Table().Shard("", actor.Kind, key), &actors.Read{Get: get})
+	return get, s.Grains.Fetch(ctx, s.Grains.Table().Shard("", app.ActorKind, key), &actors.Read{Get: get})
 }
 
 // Status returns the counts of an app's actors and of their requests. With an error, they may be too low.
@@ -124,8 +125,8 @@ func (s *Service) Status(ctx context.Context, app string,
 
 func (s *Service) addOutlets(ctx context.Context, app string) (total *pb.Outlet, failed error) {
 	var reads []func() (*actors.Get, error)
-	for n := range uint64(actor.Outlets) {
-		reads = append(reads, s.Grains.StartGet(ctx, actor.OutletGrain(app, n)))
+	for n := range uint64(actorkind.Outlets) {
+		reads = append(reads, s.Grains.StartGet(ctx, actorkind.OutletGrain(app, n)))
 	}
 	total = &pb.Outlet{}
 	for _, wait := range reads {
@@ -138,16 +139,16 @@ func (s *Service) addOutlets(ctx context.Context, app string) (total *pb.Outlet,
 			failed = err
 		}
 		for _, incidents := range slices.Concat(outlet.Incidents, outlet.Lanes) {
-			actor.AddIncidents(total, incidents)
+			actorkind.AddIncidents(total, incidents)
 		}
 	}
 	return total, failed
 }
 
 // HasDeadLetters reports whether any of an app's actors has an open dead letter.
-func (s *Service) HasDeadLetters(ctx context.Context, app string) (bool, error) {
+func (s *Service) HasDeadLetters(ctx context.Context, name string) (bool, error) {
 	for _, shard := range s.Grains.AllShards() {
-		read := &actors.DeadLetters{Kind: actor.Kind, Prefix: app + "/", Limit: 1}
+		read := &actors.DeadLetters{Kind: app.ActorKind, Prefix: name + "/", Limit: 1}
 		err := s.Grains.Fetch(ctx, shard, &actors.Read{DeadLetters: read})
 		if err != nil || len(read.Found) > 0 {
 			return err == nil, err

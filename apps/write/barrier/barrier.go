@@ -18,6 +18,7 @@ import (
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/cluster/routing/shardcall"
 	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds/registrykind"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
@@ -255,7 +256,7 @@ func (w *Waiter) Reminders(ctx context.Context, kind, prefix string, shards []ui
 // FlushCombiners returns once the entities have all that an app's combiners had received.
 func (w *Waiter) FlushCombiners(ctx context.Context, name string) error {
 	a, err := w.Apps.Read(ctx, name)
-	if err != nil || !app.MayCombine(a.State, w.Apps.Now()) {
+	if err != nil || !registrykind.MayCombine(a.State, w.Apps.Now()) {
 		return err
 	}
 	combiners := make([]string, app.Combiners)

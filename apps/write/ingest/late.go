@@ -15,6 +15,7 @@ import (
 	"github.com/granary-dev/granary/grains/app"
 	"github.com/granary-dev/granary/grains/app/aggregate"
 	"github.com/granary-dev/granary/grains/app/eval"
+	"github.com/granary-dev/granary/grains/app/kinds/entitykind"
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/grains/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -129,7 +130,7 @@ func (r *lateReplay) attach(ctx context.Context, e lateEvent) {
 		if key == "" || t.Repeats(e.row) {
 			continue
 		}
-		p := &pb.Prefetched{Stamp: app.PrefetchStamp(t, key)}
+		p := &pb.Prefetched{Stamp: entitykind.PrefetchStamp(t, key)}
 		if eval.IsLate(at, r.heads[key].Newest, t.Queries) {
 			p.Values = r.features(ctx, t, key, at)
 		}

@@ -12,11 +12,12 @@ import (
 	"github.com/granary-dev/granary/cluster/routing/shardcall"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds/entitykind"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
 // A current feed may share a limit with direct calls. It commits one event at a time on such a key, so that each is
-// held. If the key is too busy for that, the feed announces an [app.Bypass].
+// held. If the key is too busy for that, the feed announces an [entitykind.Bypass].
 
 // maxLimitedEvents of one key commit one at a time within a few seconds. More would keep the feed from catching up.
 const maxLimitedEvents = 100
@@ -26,7 +27,7 @@ var bypassMethod = shardcall.NewPeek("granary.entity.v1/Bypass",
 		res := &pb.BypassResponse{}
 		for _, key := range req.Keys {
 			err := p.Serve(app.EntityKind, key, func(c *grains.Served, state proto.Message) {
-				holding := app.Bypass(c, state.(*pb.Entity), req.End)
+				holding := entitykind.Bypass(c, state.(*pb.Entity), req.End)
 				res.Holding = res.Holding || holding
 			})
 			if err != nil {
@@ -68,7 +69,7 @@ func (s *schedule) keepBypass(ctx context.Context) error {
 		if holding {
 			clock.Wait(ctx, nil, lastPause)
 		} else {
-			s.renewBypass = clock.Now().Add(app.BypassFor - app.HoldFor)
+			s.renewBypass = clock.Now().Add(entitykind.BypassFor - entitykind.HoldFor)
 		}
 	}
 	return nil

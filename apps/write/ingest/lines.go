@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds/entitykind"
 	"github.com/granary-dev/granary/grains/app/plan"
 )
 
@@ -18,7 +19,7 @@ func (b *Batch) decides() bool {
 // lineRoute has the grains through which some lines pass.
 type lineRoute struct {
 	owners, visitors, cases map[string]bool
-	// hops is the largest [app.LineHops].
+	// hops is the largest [entitykind.LineHops].
 	hops        int
 	givesLabels bool
 }
@@ -27,7 +28,7 @@ func (b *Batch) lineRouteOf(indexes []int) lineRoute {
 	r := lineRoute{owners: map[string]bool{}, visitors: map[string]bool{}, cases: map[string]bool{}}
 	for _, i := range indexes {
 		lines := b.stored(i).Lines()
-		r.hops = max(r.hops, app.LineHops(len(lines)))
+		r.hops = max(r.hops, entitykind.LineHops(len(lines)))
 		for _, line := range lines {
 			r.owners[b.events[i].Key] = true
 			r.add(b.app, &line)

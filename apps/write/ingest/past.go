@@ -14,6 +14,7 @@ import (
 	"github.com/granary-dev/granary/cluster/routing/shardcall"
 	"github.com/granary-dev/granary/grains/app"
 	"github.com/granary-dev/granary/grains/app/aggregate"
+	"github.com/granary-dev/granary/grains/app/kinds/orderkind"
 	"github.com/granary-dev/granary/grains/app/plan"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
@@ -88,7 +89,7 @@ func (b *Batch) commitNote(ctx context.Context, note *pb.PastEvents) error {
 	} else {
 		order, err := entities.HistoryOrder(ctx, g, b.app)
 		raise(&b.times().watermark, order.Watermark)
-		watermark := app.WatermarkFor(order, note)
+		watermark := orderkind.WatermarkFor(order, note)
 		if err != nil || note.First >= watermark || !b.feedsBefore(watermark) {
 			return err
 		}

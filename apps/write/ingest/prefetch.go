@@ -10,6 +10,7 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/routing/shardcall"
 	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds/entitykind"
 	"github.com/granary-dev/granary/grains/app/plan"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
@@ -30,7 +31,7 @@ func servePrefetch(p actors.Peeker, req *pb.PrefetchRequest) (res *pb.PrefetchRe
 		if err != nil {
 			return nil, err
 		}
-		for values := range app.Prefetch(state.(*pb.Entity), req.Targets[k.Target], k, last) {
+		for values := range entitykind.Prefetch(state.(*pb.Entity), req.Targets[k.Target], k, last) {
 			size += len(values)
 			if size > int(req.MaxBytes) {
 				return nil, actors.Fail(actors.Rejected, "the prefetched features exceed %d bytes", req.MaxBytes)

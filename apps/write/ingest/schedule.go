@@ -49,7 +49,7 @@ type schedule struct {
 	late      *lateReplay
 	predictor predictor
 
-	// bypassed has the keys whose limits do not hold the events. See [app.Bypass].
+	// bypassed has the keys whose limits do not hold the events. See [entitykind.Bypass].
 	bypassed    []string
 	renewBypass time.Time
 }

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/granary-dev/granary/actors"
-	"github.com/granary-dev/granary/grains/app"
 	"github.com/granary-dev/granary/grains/app/aggregate"
+	"github.com/granary-dev/granary/grains/app/kinds/entitykind"
 	"github.com/granary-dev/granary/grains/app/plan"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
@@ -146,7 +146,8 @@ func (s *step) attach() {
 	for _, t := range s.batch.routed.Targets {
 		i := slices.IndexFunc(s.accesses, func(a *access) bool { return a.target == t })
 		if i >= 0 {
-			all = append(all, &pb.Prefetched{Stamp: app.PrefetchStamp(t, s.accesses[i].key), Values: s.accesses[i].values})
+			all = append(all, &pb.Prefetched{Stamp: entitykind.PrefetchStamp(t, s.accesses[i].key),
+				Values: s.accesses[i].values})
 		}
 	}
 	s.message().Prefetched = all

@@ -8,6 +8,7 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/apps/stored/eventlog"
 	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds/registrykind"
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/internal/entry"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -143,7 +144,7 @@ func (b *Batch) awaitMarks(ctx context.Context, cases map[string]bool) (owners [
 func (b *Batch) awaitCombiners(ctx context.Context, indexes []int, markedOwners []string) error {
 	s := b.service
 	a, err := s.Apps.Read(ctx, b.app)
-	if err != nil || !app.MayCombine(a.State, s.Apps.Now()) {
+	if err != nil || !registrykind.MayCombine(a.State, s.Apps.Now()) {
 		return err
 	}
 	hot, combiners := map[string]bool{}, map[string]bool{}
@@ -153,7 +154,7 @@ func (b *Batch) awaitCombiners(ctx context.Context, indexes []int, markedOwners 
 	for _, i := range indexes {
 		keys, _ := b.stored(i).Keys()
 		for _, key := range keys {
-			if app.MayBeHot(a.State, key) {
+			if registrykind.MayBeHot(a.State, key) {
 				hot[key] = true
 				combiners[app.CombinerKey(b.events[i].Key)] = true
 			}

@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"github.com/granary-dev/granary/grains/app/actor"
+	"github.com/granary-dev/granary/grains/app/kinds/actorkind"
 	"github.com/granary-dev/granary/internal/entry"
 )
 
@@ -67,7 +67,7 @@ func (d *Dispatcher) Observe(r *entry.Record) {
 	if d.ctx == nil {
 		return
 	}
-	app, lane, _ := actor.SplitKey(key)
+	app, lane, _ := actorkind.SplitKey(key)
 	d.enqueue(poolID{app, lane, repeats}, key)
 }
 

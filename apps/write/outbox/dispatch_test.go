@@ -7,7 +7,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/granary-dev/granary/grains/app/actor"
+	"github.com/granary-dev/granary/grains/app"
 	"github.com/granary-dev/granary/internal/entry"
 )
 
@@ -37,11 +37,11 @@ func runHanging(t *testing.T) *hanging {
 }
 
 func (h *hanging) request(key string) {
-	h.Observe(&entry.Record{Type: entry.Input, Kind: actor.OutboxKind, Key: []byte(key), Event: outboundType})
+	h.Observe(&entry.Record{Type: entry.Input, Kind: app.OutboxKind, Key: []byte(key), Event: outboundType})
 }
 
 func (h *hanging) remind(key string) {
-	h.Observe(&entry.Record{Type: entry.Timer, Kind: actor.OutboxKind, Key: []byte(key)})
+	h.Observe(&entry.Record{Type: entry.Timer, Kind: app.OutboxKind, Key: []byte(key)})
 }
 
 func TestHangingAttemptsDelayOnlyTheirOwnPool(t *testing.T) {

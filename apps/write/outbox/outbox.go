@@ -13,7 +13,8 @@ import (
 	"github.com/granary-dev/granary/apps/write/ingest"
 	"github.com/granary-dev/granary/cluster/routing/shardcall"
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/grains/app/actor"
+	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds/actorkind"
 	"github.com/granary-dev/granary/internal/entry"
 	"github.com/granary-dev/granary/messaging/connector/endpoint"
 	pb "github.com/granary-dev/granary/proto/granary/actor/v1"
@@ -44,16 +45,16 @@ var outboundType = string(proto.MessageName(&pb.Outbound{}))
 
 // AsksForAttempt reports whether a committed record is that of an outbox with new work, or of its reminder.
 func AsksForAttempt(r *entry.Record) bool {
-	return r.Kind == actor.OutboxKind && (r.Type == entry.Timer || r.Event == outboundType)
+	return r.Kind == app.OutboxKind && (r.Type == entry.Timer || r.Event == outboundType)
 }
 
 var readMethod = shardcall.NewPeek("granary.actor.v1/ReadOutbox",
 	func(p actors.Peeker, req *pb.ReadOutbox) (*pb.Outbox, error) {
-		state, _, _, err := p.State(actor.OutboxKind, req.Key)
+		state, _, _, err := p.State(app.OutboxKind, req.Key)
 		if err != nil {
 			return nil, err
 		}
-		last, err := p.LastEntry(actor.OutboxKind, req.Key)
+		last, err := p.LastEntry(app.OutboxKind, req.Key)
 		if err != nil {
 			return nil, err
 		}
@@ -71,7 +72,7 @@ var readMethod = shardcall.NewPeek("granary.actor.v1/ReadOutbox",
 
 // Read returns the outbox with a key, with only its first requests. It has none once all have their results.
 func (s *Service) Read(ctx context.Context, key string) (*pb.Outbox, error) {
-	return readMethod.OnGrain(ctx, s.Grains.Caller, grains.Ref{Kind: actor.OutboxKind, Key: key}, &pb.ReadOutbox{Key: key})
+	return readMethod.OnGrain(ctx, s.Grains.Caller, grains.Ref{Kind: app.OutboxKind, Key: key}, &pb.ReadOutbox{Key: key})
 }
 
 // Attempt tries the first requests of the outbox with a key. It reports whether further ones may be ready.
@@ -96,14 +97,14 @@ func (s *Service) Attempt(ctx context.Context, key string) (more bool, _ error) 
 // Report journals an attempt in the outbox with a key. It outlasts a failover, which spares the endpoint a repeat.
 func (s *Service) Report(ctx context.Context, key string, report *pb.Attempted) error {
 	return s.Grains.Poll(ctx, func() (bool, error) {
-		_, err := s.Grains.CommitToAll(ctx, report, actor.OutboxKind+"/"+key)
+		_, err := s.Grains.CommitToAll(ctx, report, app.OutboxKind+"/"+key)
 		return true, err
 	})
 }
 
 // loadApp returns a copy of a request's app that is no older than the version which made it.
 func (s *Service) loadApp(ctx context.Context, o *pb.Outbound) (*registry.App, error) {
-	name, _, _ := actor.SplitKey(o.Caller)
+	name, _, _ := actorkind.SplitKey(o.Caller)
 	if o.Chain.GetNewVersion() {
 		return s.Apps.LoadFresh(ctx, name)
 	}

@@ -11,8 +11,8 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/granary-dev/granary/cluster/routing/answer"
-	"github.com/granary-dev/granary/grains/app/actor"
 	"github.com/granary-dev/granary/grains/app/document"
+	"github.com/granary-dev/granary/grains/app/kinds/actorkind"
 	"github.com/granary-dev/granary/grains/app/spec"
 	"github.com/granary-dev/granary/internal/excerpt"
 	"github.com/granary-dev/granary/messaging/connector/endpoint"
@@ -53,7 +53,7 @@ func (s *Service) post(ctx context.Context, o *pb.Outbound) *pb.Attempted {
 	if err != nil {
 		return retry(err, 0)
 	}
-	left := actor.Deadline(o).Sub(s.Apps.Now())
+	left := actorkind.Deadline(o).Sub(s.Apps.Now())
 	if left <= 0 {
 		return nil
 	}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/granary-dev/granary/apps/write/ingest"
 	"github.com/granary-dev/granary/cluster/routing/answer"
-	"github.com/granary-dev/granary/grains/app/actor"
+	"github.com/granary-dev/granary/grains/app/kinds/actorkind"
 	"github.com/granary-dev/granary/grains/app/plan"
 	pb "github.com/granary-dev/granary/proto/granary/actor/v1"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -56,7 +56,7 @@ func (s *Service) sendRun(ctx context.Context, sender *entityv1.Sender, run []*p
 	if err != nil {
 		return nil, err
 	}
-	name, _, outbox := actor.SplitKey(actor.OutboxKey(run[0].Caller, run[0].Request))
+	name, _, outbox := actorkind.SplitKey(actorkind.OutboxKey(run[0].Caller, run[0].Request))
 	req := &appv1.SendEventsRequest{App: name, Event: run[0].Request.Event}
 	var sent []ingest.Sent
 	for _, o := range run {

@@ -9,7 +9,8 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/routing/shardcall"
-	"github.com/granary-dev/granary/grains/app/actor"
+	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds/actorkind"
 	pb "github.com/granary-dev/granary/proto/granary/actor/v1"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
@@ -18,12 +19,12 @@ import (
 const maxCounted = 1000
 
 // Waiting counts the outboxes of an app by their lanes. With an error, it has those of the shards that it could read.
-func (s *Service) Waiting(ctx context.Context, app string) (map[string]*appv1.RequestStatus, error) {
+func (s *Service) Waiting(ctx context.Context, name string) (map[string]*appv1.RequestStatus, error) {
 	lanes := map[string]*appv1.RequestStatus{}
 	shards := s.Grains.AllShards()
 	pages, reads := make([]*actors.Reminders, len(shards)), make([]shardcall.Pending, len(shards))
 	start := func(i int, after string) {
-		pages[i] = &actors.Reminders{Kind: actor.OutboxKind, Prefix: app + "/", AfterKey: after, Limit: maxCounted,
+		pages[i] = &actors.Reminders{Kind: app.OutboxKind, Prefix: name + "/", AfterKey: after, Limit: maxCounted,
 			Bytes: 1 << 20}
 		reads[i] = s.Grains.Start(shards[i], &actors.Read{Reminders: pages[i]})
 	}
@@ -41,9 +42,9 @@ func (s *Service) Waiting(ctx context.Context, app string) (map[string]*appv1.Re
 			if err != nil || !pages[i].More {
 				break
 			}
-			_, lane, _ := actor.SplitKey(pages[i].Pending[len(pages[i].Pending)-1].Key)
+			_, lane, _ := actorkind.SplitKey(pages[i].Pending[len(pages[i].Pending)-1].Key)
 			lanes[lane].More = true
-			start(i, actor.Prefix(app, lane)+"~") // after the lane's keys, so that a long one hides no other
+			start(i, actorkind.Prefix(name, lane)+"~") // after the lane's keys, so that a long one hides no other
 		}
 	}
 	return lanes, failed
@@ -56,7 +57,7 @@ func count(lanes map[string]*appv1.RequestStatus, reminders []actors.PendingRemi
 		if err != nil {
 			return err
 		}
-		_, lane, _ := actor.SplitKey(reminder.Key)
+		_, lane, _ := actorkind.SplitKey(reminder.Key)
 		status := StatusOf(lanes, lane)
 		status.Waiting++
 		if since := time.UnixMicro(due.Since); status.Oldest == nil || since.Before(status.Oldest.AsTime()) {
@@ -74,7 +75,7 @@ func count(lanes map[string]*appv1.RequestStatus, reminders []actors.PendingRemi
 func StatusOf(lanes map[string]*appv1.RequestStatus, lane string) *appv1.RequestStatus {
 	if lanes[lane] == nil {
 		lanes[lane] = &appv1.RequestStatus{}
-		if lane != actor.EventLane {
+		if lane != actorkind.EventLane {
 			lanes[lane].Endpoint = lane
 		}
 	}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds/sourcekind"
 	"github.com/granary-dev/granary/grains/app/spec"
 	"github.com/granary-dev/granary/internal/auth"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -60,7 +60,7 @@ func (c *counts) add(s *Source, kind, outcome string) {
 		c.sources[id] = &sourceCounts{byOutcome: map[string]int64{}}
 	}
 	c.sources[id].byOutcome[outcome]++
-	app.AddSourceCount(&c.sources[id].unreported, &appv1.SourceCount{Type: kind, Outcome: outcome, Count: 1})
+	sourcekind.AddSourceCount(&c.sources[id].unreported, &appv1.SourceCount{Type: kind, Outcome: outcome, Count: 1})
 }
 
 // take returns the unreported counts of an app, or of all for "". It includes the sources without any.

@@ -8,6 +8,7 @@ import (
 	"github.com/granary-dev/granary/apps/registry"
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds/sourcekind"
 	"github.com/granary-dev/granary/grains/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -44,7 +45,7 @@ func checkSecrets(source *Source, req *appv1.SetSourceSecretsRequest) error {
 	case n > 0 && source.Verify == "":
 		return answer.Invalid(InvalidSecret, "source", "%s has no verify, so its sender needs an API key; create one with "+
 			"granary auth key create NAME --role publish:app/%s", source.Name, source.App)
-	case n > app.MaxSecrets:
+	case n > sourcekind.MaxSecrets:
 		return answer.Invalid(InvalidSecret, "secrets", "got %d; give one, or two during a rotation", n)
 	case req.KeepPrevious && n != 1:
 		return answer.Invalid(InvalidSecret, "secrets", "got %d; to keep the previous secret, give one", n)

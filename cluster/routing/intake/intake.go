@@ -27,7 +27,6 @@ import (
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/app"
-	"github.com/granary-dev/granary/grains/app/actor"
 	"github.com/granary-dev/granary/internal/entry"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -165,7 +164,7 @@ func (in *Intake) event(e *granaryv1.Event, horizon time.Time, out *actors.Event
 		return r
 	}
 	switch kind.Name {
-	case actor.Kind:
+	case app.ActorKind:
 		return answer.InvalidCode(codes.FailedPrecondition, answer.ReservedKind, "grain",
 			"a scripted actor takes only calls of its methods; use granary app call or ActorService.CallActor")
 	case app.EntityKind:

@@ -19,9 +19,10 @@ import (
 	"github.com/granary-dev/granary/gateway/api/render"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/app"
-	"github.com/granary-dev/granary/grains/app/actor"
 	"github.com/granary-dev/granary/grains/app/actorjson"
 	"github.com/granary-dev/granary/grains/app/document"
+	"github.com/granary-dev/granary/grains/app/kinds/actorkind"
+	"github.com/granary-dev/granary/grains/app/kinds/entitykind"
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/grains/app/spec"
 	actorv1 "github.com/granary-dev/granary/proto/granary/actor/v1"
@@ -120,7 +121,7 @@ func (s *Service) stateResponse(ctx context.Context, get *actors.Get, format v1.
 	}
 	if get.Kind.Name == app.EntityKind {
 		var err error
-		get.State, err = app.Readable(get.State)
+		get.State, err = entitykind.Readable(get.State)
 		if err != nil {
 			return nil, err
 		}
@@ -145,7 +146,7 @@ func (s *Service) stateResponse(ctx context.Context, get *actors.Get, format v1.
 
 // scriptState returns what an actor's script would see as ctx.state.
 func (s *Service) scriptState(ctx context.Context, key string, stored *actorv1.Actor) (*structpb.Struct, error) {
-	appName, name, _ := actor.SplitKey(key)
+	appName, name, _ := actorkind.SplitKey(key)
 	var declared *plan.Actor
 	a, err := s.Apps.Load(ctx, appName)
 	if err == nil {

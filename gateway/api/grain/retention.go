@@ -13,7 +13,6 @@ import (
 	"github.com/granary-dev/granary/cluster/routing/shardcall"
 	"github.com/granary-dev/granary/gateway/api"
 	"github.com/granary-dev/granary/grains/app"
-	"github.com/granary-dev/granary/grains/app/actor"
 	"github.com/granary-dev/granary/grains/system/review"
 	"github.com/granary-dev/granary/internal/auth"
 	"github.com/granary-dev/granary/messaging/broker"
@@ -143,7 +142,7 @@ func (s *Retention) deleteGrain(ctx context.Context, req *v1.DeleteGrainRequest)
 	kind, unknown := s.Intake.Kind("grain", ref.Kind)
 	if unknown == nil && kind.Name == app.EntityKind {
 		return s.Erase.DeleteGrain(ctx, ref.Key)
-	} else if unknown == nil && kind.Name == actor.Kind {
+	} else if unknown == nil && kind.Name == app.ActorKind {
 		return s.Erase.Actors.DeleteGrain(ctx, ref.Key)
 	} else if unknown == nil && kind.Name == reviews.Accounts {
 		return s.Reviews.DeleteAccount(ctx, ref.Key)

@@ -9,7 +9,7 @@ import (
 
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/gateway/api"
-	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds/registrykind"
 	"github.com/granary-dev/granary/internal/duration"
 	"github.com/granary-dev/granary/persistence/retention"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -31,7 +31,7 @@ func (s *Retention) setAppPolicy(ctx context.Context, p *retention.Policy) (*v1.
 	}
 	res := &v1.SetPolicyResponse{Previous: previous}
 	if now := s.Now().UnixMicro(); !retention.Forever(p) {
-		res.Warnings = warnOfShortAge(app.Newest(a.State).GetSpec(), now-retention.ExpiredBefore(p, now))
+		res.Warnings = warnOfShortAge(registrykind.Newest(a.State).GetSpec(), now-retention.ExpiredBefore(p, now))
 	}
 	return res, nil
 }

@@ -16,7 +16,6 @@ import (
 	"github.com/granary-dev/granary/gateway/api"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/app"
-	"github.com/granary-dev/granary/grains/app/actor"
 	"github.com/granary-dev/granary/grains/runtime/rerun"
 	"github.com/granary-dev/granary/messaging/broker"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
@@ -104,7 +103,7 @@ func (s *Rebuilds) rebuildable(ctx context.Context, name string) (*grains.Defini
 		return nil, answer.InvalidCode(codes.FailedPrecondition, reason, "kind", format, args...)
 	}
 	switch active, _ := s.Catalog.Active(newest); {
-	case name == actor.Kind:
+	case name == app.ActorKind:
 		return refuse(answer.ReservedKind, "scripted actors cannot be rebuilt: their history has the outcomes of calls, "+
 			"and no script runs again; change their states with a method")
 	case newest.Reserved():

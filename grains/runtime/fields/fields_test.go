@@ -12,7 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds"
 	"github.com/granary-dev/granary/grains/catalog"
 	"github.com/granary-dev/granary/grains/runtime/fields"
 	"github.com/granary-dev/granary/test/testkit/testkind"
@@ -96,7 +96,7 @@ func TestRemovedFieldKeepsItsNumber(t *testing.T) {
 }
 
 func TestBuiltInKindsRecordNothing(t *testing.T) {
-	for _, kind := range slices.Concat(catalog.Builtin().Kinds(), app.Kinds()) {
+	for _, kind := range slices.Concat(catalog.Builtin().Kinds(), kinds.All()) {
 		if k := fields.Of(kind); k != nil {
 			t.Errorf("%s records %q, so a new release would be refused or gated by its fields", kind.Name, k.Encoded())
 		}

@@ -9,7 +9,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/granary-dev/granary/grains/app/actor"
+	"github.com/granary-dev/granary/grains/app"
 	"github.com/granary-dev/granary/messaging/connector/push"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
@@ -50,9 +50,9 @@ func encodeEvent(stream string, m *pb.Message) ([]byte, error) {
 
 // subjectOf names an actor instead of the outlet that has published for it.
 func subjectOf(m *pb.Message) string {
-	if outlet, ok := strings.CutPrefix(m.GetGrain(), actor.OutletKind+"/"); ok {
-		app, _, _ := strings.Cut(outlet, "/")
-		return actor.Grain(app + "/" + m.GetKey())
+	if outlet, ok := strings.CutPrefix(m.GetGrain(), app.OutletKind+"/"); ok {
+		name, _, _ := strings.Cut(outlet, "/")
+		return app.ActorGrain(name + "/" + m.GetKey())
 	}
 	return cmp.Or(m.GetGrain(), m.GetKey())
 }

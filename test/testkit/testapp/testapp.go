@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds"
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/grains/system/queue"
 	"github.com/granary-dev/granary/node"
@@ -23,7 +23,7 @@ import (
 
 // Catalog returns the kinds of apps, messaging and retention, and any others.
 func Catalog(others ...*grains.Definition) *grains.Catalog {
-	c, err := grains.NewCatalog(slices.Concat(app.Kinds(), queue.Kinds(), others,
+	c, err := grains.NewCatalog(slices.Concat(kinds.All(), queue.Kinds(), others,
 		[]*grains.Definition{retention.Kind.MustDefine()})...)
 	if err != nil {
 		panic(err)
