@@ -1,20 +1,71 @@
-// Package actors runs grains: it holds the state machine of a shard, in which events become turns, turns become records
+// Package actors runs grains. It implements the state machine of one shard: events become turns, turns become records
 // of the journal, and committed records become answers and sends.
 //
-// Here live activation and passivation, deduplication, the outbox, reminders, and reads. [Shard] is a pure machine: all
-// that happens to it comes in through [Shard.Step] with the time, all that it wants done goes out as [Effects]; it reads
-// the journal through persistence.Index, as Raft reads its log through its storage. Here never live goroutines, channels,
-// clocks or the network, and no concrete kind.
+// A [Shard] is deterministic. It has no goroutine, clock or network, and knows no concrete kind. Inputs arrive through
+// [Shard.Step] with the time, and the work for the caller leaves as [Effects]. The shard reads its journal through
+// persistence.Index, as Raft reads its log through its storage.
 //
-// Invariant: nothing leaves a shard before the entry it rests on is committed: no acknowledgement, no read, no send. On a node
-// without others sends between its shards leave a little earlier; what they cause stands behind them in the one log that there is.
+// # Driving a shard
 //
-// # Speculation
+// Only one goroutine at a time may use a shard. On every replica, the driver does the following:
 //
-// Turns run ahead of the commit. What they change (activations, producers, ids, watermarks of senders) is the
-// speculative state; it is thrown away as a whole when leadership is lost, and read again from the index, which knows
-// committed entries only. Each entry names the term, index and data entry it was made for, and has no effect anywhere
+//  1. Open the index at its last checkpoint and call [NewShard]. The shard starts as a follower.
+//  2. Pass every later committed Raft entry, in order, as [Committed].
+//  3. Pass [Lead] when the replica is elected, and [Lost] when it is deposed or a proposal is refused. The shard leads
+//     once it has applied the empty entry of its term, unless this binary cannot run its journal ([Unfit]).
+//  4. Pass requests ([Batch], [Read], [Settle]) and the messages of other shards ([Inbound], [Ack]) as they arrive.
+//  5. Pass [Idle] when no input is waiting, and again if Effects.Again is set. It proposes the open entry and runs
+//     background work. Pass [Tick] for timeouts and reminders.
+//  6. Carry out the effects, each list in order: propose the Proposals, route the Sends and Acks, call Done on finished
+//     requests (but see [Read.NeedsArchive]), and answer Confirm with [Confirmed]. Then call [Effects.Reset].
+//  7. Call [Shard.Close] to stop. If Step fails, call [Shard.Abandon] instead. If a turn hangs, call [Shard.Strand],
+//     and continue with [Shard.Succeed].
+//
+// # Parts
+//
+// Shard dispatches inputs, applies committed entries and changes the role. Each other job has a type, in the files
+// named after it. A part holds its own state, the shared core (configuration, index, role, clock and counters), and
+// pointers to the parts that it calls; Shard.connect lists them. An event passes through the first four groups:
+//
+//	batches, dedup      take in the events of clients, and recognize duplicates
+//	inbox               takes in the sends of other shards
+//	reminders, letters  fire reminders; retry or drop dead letters
+//
+//	grainCache          loads, evicts and suspends grains
+//	turns               runs a handler, and undoes a rejected or failed turn
+//	snapshots           journals states
+//	deletions           journals tombstones
+//
+//	proposals           collects records into entries, and tracks them until they are applied
+//
+//	outbox              delivers committed sends
+//	asks                holds callers until a deferred reply is committed
+//	reads               holds reads until they are committed and confirmed; reads history
+//	projections         maintains in-memory views of states
+//
+//	replayer, audit     compute states from the journal; detect changed handlers
+//	versions            chooses the version of each kind, and plans migrations
+//	migrations          snapshots the grains of an earlier version
+//	checkpoints         writes the index
+//	floorWork           raises the floor, below which the log may be truncated
+//	warmer              fills the next leader's cache before a leadership transfer
+//	codec               encodes states and effects
+//
+// Other packages extend a shard with [RegisterRead], [RegisterPeek], [RegisterWrite] and [RegisterJob].
+//
+// # Invariants
+//
+// No acknowledgement, read result or send leaves a shard before the entry that it depends on is committed. There are
+// two exceptions. With Config.OneLog, a send may leave with its proposal, because its consequences follow it in the
+// same log. [ServeMethod] answers from uncommitted state.
+//
+// Turns run ahead of the commit. What they change (activations, producers, ids and the watermarks of senders) is
+// speculative. All of it is dropped when leadership is lost, and read again from the index, which has only committed
+// entries. Each entry names the term, index and previous data entry that it was built for, and has no effect anywhere
 // else.
+//
+// The journal is the source of truth. Replaying a grain's records must reproduce its state and its effects; a grain
+// for which a digest shows otherwise is suspended. Journal time never decreases, even if the node's clock does.
 package actors
 
 import (

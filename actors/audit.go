@@ -82,7 +82,13 @@ func decodeWitnesses(data []byte) (all []witness) {
 
 // audit is what a shard knows about how this binary's handlers fit its journal. Most turns of a busy shard have no
 // digest, so the ones that do stand in for the rest.
+//
+// checkHandlers runs once, before any grain is loaded, and blame follows each failed replay. The findings outlast a
+// leadership, because they are about the binary.
 type audit struct {
+	*core
+	replayer *replayer
+
 	done bool
 	// contradicted holds, per handler, up to changedAfter grains whose digests it does not reproduce.
 	contradicted map[handlerID][]witness
@@ -100,13 +106,12 @@ func (u *audit) suspect(name grains.Ref) {
 }
 
 // changed reports whether the handler of a record is known to compute other states than the journal records.
-func (s *Shard) changed(r *entry.Record) bool {
-	return len(s.audit.contradicted) > 0 && len(s.audit.contradicted[handlerOf(r)]) >= changedAfter
+func (u *audit) changed(r *entry.Record) bool {
+	return len(u.contradicted) > 0 && len(u.contradicted[handlerOf(r)]) >= changedAfter
 }
 
 // blame notes a failed replay.
-func (s *Shard) blame(name grains.Ref, cause error) {
-	u := &s.audit
+func (u *audit) blame(name grains.Ref, cause error) {
 	u.suspect(name)
 	var e *digestError
 	if !errors.As(cause, &e) || !e.evidence {
@@ -129,13 +134,13 @@ type sample struct {
 	cost    uint64 // about how many turns its replay runs; 0 for a witness, which goes first
 }
 
-// auditHandlers replays recent turns of each handler against their digests, once, before any grain is loaded.
-func (s *Shard) auditHandlers() {
-	if s.audit.done {
+// checkHandlers replays recent turns of each handler against their digests, once, before any grain is loaded.
+func (u *audit) checkHandlers() {
+	if u.done {
 		return
 	}
-	samples := s.findSamples()
-	s.rankSamples(samples)
+	samples := u.findSamples()
+	u.rankSamples(samples)
 	tried := map[handlerID][]string{}
 	for i := range samples {
 		h, get := samples[i].handler, samples[i].get
@@ -143,15 +148,15 @@ func (s *Shard) auditHandlers() {
 			continue
 		}
 		tried[h] = append(tried[h], get.Key)
-		if err := s.getPast(&get); kindFault(err) {
-			s.blame(grains.Ref{Kind: h.kind, Key: get.Key}, err)
+		if err := u.replayer.getPast(&get); kindFault(err) {
+			u.blame(grains.Ref{Kind: h.kind, Key: get.Key}, err)
 		}
 	}
-	s.audit.done = true
+	u.done = true
 }
 
 // rankSamples puts the cheapest samples first. It looks up the real cost of the most promising ones.
-func (s *Shard) rankSamples(samples []sample) {
+func (u *audit) rankSamples(samples []sample) {
 	byCost := func(a, b sample) int { return cmp.Compare(a.cost, b.cost) }
 	slices.SortStableFunc(samples, byCost)
 	type handlerGrain struct {
@@ -171,7 +176,7 @@ func (s *Shard) rankSamples(samples []sample) {
 		}
 		perHandler[c.handler]++
 		perGrain[grain]++
-		below, _, err := s.index.Snapshots(persistence.AppendGrain(nil, "", c.handler.kind, c.get.Key), c.get.AtSeq)
+		below, _, err := u.index.Snapshots(persistence.AppendGrain(nil, "", c.handler.kind, c.get.Key), c.get.AtSeq)
 		if err == nil {
 			// A turn with a snapshot of its own is not replayed, so it proves nothing.
 			c.cost = cmp.Or(c.get.AtSeq-below.Seq, math.MaxUint64)
@@ -181,10 +186,10 @@ func (s *Shard) rankSamples(samples []sample) {
 }
 
 // findSamples returns the recent turns with digests. It also notes missing event types and suspect grains.
-func (s *Shard) findSamples() (samples []sample) {
-	u, missing, repaired := &s.audit, map[handlerID]bool{}, map[grains.Ref]uint64{}
-	for r := range s.index.Recent(auditRecords, auditBytes) {
-		kind, ok := s.cfg.Catalog.Kind(r.Kind)
+func (u *audit) findSamples() (samples []sample) {
+	missing, repaired := map[handlerID]bool{}, map[grains.Ref]uint64{}
+	for r := range u.index.Recent(auditRecords, auditBytes) {
+		kind, ok := u.cfg.Catalog.Kind(r.Kind)
 		if !ok {
 			continue
 		}
@@ -198,7 +203,7 @@ func (s *Shard) findSamples() (samples []sample) {
 			u.suspect(name)
 		}
 		version, ok := kind.At(r.Logic)
-		if !ok || !folded(r) || s.gave(r.Kind, r.Key) {
+		if !ok || !folded(r) || u.gave(r.Kind, r.Key) {
 			continue
 		}
 		if _, ok := version.Event(r.Event); ok {
@@ -225,15 +230,4 @@ func appendSamples(samples []sample, kind *grains.Definition, r *entry.Record) [
 		samples = append(samples, sample{handlerOf(r), Get{Kind: kind, Key: string(r.Key), AtSeq: r.Seq}, cost})
 	}
 	return samples
-}
-
-// loadSuspects makes a new leader list suspended grains before a client meets them.
-func (s *Shard) loadSuspects() {
-	suspects := s.audit.suspects
-	s.audit.suspects = nil
-	for _, name := range suspects {
-		if kind, ok := s.cfg.Catalog.Kind(name.Kind); ok && !s.gave(name.Kind, []byte(name.Key)) {
-			_, _ = s.activate(kind, name.Key) // the next caller gets the error
-		}
-	}
 }

@@ -68,11 +68,11 @@ func (p Peeker) activate(kind, key string) (*activation, error) {
 	} else if s.gave(kind, []byte(key)) {
 		return nil, failf(Moved, errGave)
 	}
-	a, err := s.activate(definition, key)
+	a, err := s.cache.activate(definition, key)
 	if err != nil {
 		return nil, err
 	}
-	s.residents.touch(a)
+	s.cache.residents.touch(a)
 	return a, nil
 }
 
@@ -82,10 +82,10 @@ func (p Peeker) Serve(kind, key string, f func(*grains.Served, proto.Message)) e
 	if err != nil {
 		return err
 	}
-	p.shard.memories.age(p.Now())
-	served := p.shard.servedOf(a)
+	p.shard.cache.memories.age(p.Now())
+	served := p.shard.cache.servedOf(a)
 	f(&served, a.state)
-	p.shard.memories.put(a, served.Memory)
+	p.shard.cache.memories.put(a, served.Memory)
 	return nil
 }
 
@@ -97,7 +97,7 @@ func (p Peeker) Knows(kind, key, source, id string) (bool, error) {
 	}
 	s := p.shard
 	definition, _ := s.cfg.Catalog.Kind(kind)
-	_, known, err := s.known(s.journal.wall, s.idHash(kind, key, source, id), definition)
+	_, known, err := s.dedup.known(s.journal.wall, s.dedup.idHash(kind, key, source, id), definition)
 	return known, err
 }
 
@@ -119,10 +119,10 @@ func runCall[On any](s *Shard, c *Call, methods map[string]func(On, []byte) []by
 func (s *Shard) write(now int64, in *Settle, fx *Effects) {
 	switch err := runCall(s, in.Call, writeMethods, Writer{s, now, fx}); {
 	case err != nil:
-		s.failSettle(in, err, fx)
-	case s.builder.Len() > 0:
-		s.open.settles = append(s.open.settles, in)
+		failSettle(in, err, fx)
+	case s.proposals.builder.Len() > 0:
+		s.proposals.open.settles = append(s.proposals.open.settles, in)
 	default: // answered like a read, because earlier writes may still be lost
-		s.reads = append(s.reads, &Read{settle: in, wait: s.last(), token: s.token + 1})
+		s.reads.enqueue(&Read{settle: in})
 	}
 }

@@ -45,7 +45,18 @@ type ChangeManifest struct {
 type Truncate struct{ Index uint64 }
 
 // floorWork is a leader's progress in raising the floor to the end of the manifest (docs/adr/0027).
+//
+// raise runs at each Idle. It snapshots the grains of one step, and then proposes the floor record. The floor never
+// passes a send that its target has not committed.
 type floorWork struct {
+	*core
+	codec     *codec
+	outbox    *outbox
+	proposals *proposals
+	cache     *grainCache
+	snapshots *snapshots
+	reads     *reads
+
 	to     uint64                 // of the step being prepared, or 0
 	grains []persistence.GrainSeq // that may need a snapshot before it
 	turns  uint64                 // Stats.Turns at the last Idle
@@ -55,66 +66,59 @@ type floorWork struct {
 	step, change, covered uint64
 }
 
-func (s *Shard) changeManifest(now int64, in ChangeManifest, fx *Effects) {
-	busy := s.gives != nil || s.floor.change > s.Applied()
-	if !s.leading || busy || in.Term != 0 && in.Term != s.term {
+func (w *floorWork) changeManifest(now int64, in ChangeManifest, fx *Effects) {
+	busy := w.gives != nil || w.change > w.Applied()
+	if !w.leading || busy || in.Term != 0 && in.Term != w.term {
 		return
 	}
-	if _, err := s.index.NextManifest(in.Change); err == nil {
+	if _, err := w.index.NextManifest(in.Change); err == nil {
 		for _, g := range in.Cover {
-			if a := s.uncovered(g); a != nil {
-				s.cover(a, fx)
+			if a := w.uncovered(g); a != nil {
+				w.cover(a, fx)
 			}
 		}
-		s.floor.change = s.proposeAlone(now, entry.Record{Type: entry.Manifest, Payload: in.Change.Append(nil)}, fx)
+		w.change = w.proposals.proposeAlone(now, entry.Record{Type: entry.Manifest, Payload: in.Change.Append(nil)}, fx)
 	}
 }
 
-// proposeAlone proposes a record in an entry of its own, and returns the index.
-func (s *Shard) proposeAlone(now int64, rec entry.Record, fx *Effects) uint64 {
-	s.flush(fx)
-	rec.Time = s.advance(now, 0)
-	s.append(&rec)
-	s.flush(fx)
-	return s.prev
-}
-
-// raiseFloor does a bounded part of the next floor step or, if none is due, of pruning. Its budgets grow with the
+// raise does a bounded part of the next floor step or, if none is due, of pruning. Its budgets grow with the
 // load, so that the floor keeps up with a saturated shard.
-func (s *Shard) raiseFloor(now int64, fx *Effects) (err error) {
-	w, floor, sealed := &s.floor, s.index.Floor().Index, s.index.Manifest().Sealed
-	budget := floorGrains + s.Stats.Turns - w.turns
-	if w.turns != s.Stats.Turns {
-		w.turns, w.active = s.Stats.Turns, now
+func (w *floorWork) raise(now int64, fx *Effects) (err error) {
+	floor, sealed := w.index.Floor().Index, w.index.Manifest().Sealed
+	budget := floorGrains + w.Stats.Turns - w.turns
+	if w.turns != w.Stats.Turns {
+		w.turns, w.active = w.Stats.Turns, now
 	}
-	prune := floor > 0 && s.index.NeedsPruning()
-	if !s.leading || floor == sealed && !prune || w.step > s.Applied() {
+	prune := floor > 0 && w.index.NeedsPruning()
+	if !w.leading || floor == sealed && !prune || w.step > w.Applied() {
 		return nil
 	}
-	if slices.ContainsFunc(s.reads, s.gaveRead) { // accepted before a split, it still needs the other half's keys
+	if slices.ContainsFunc(w.reads.waiting, w.gaveRead) { // accepted before a split, it still needs the other half's keys
 		return nil
 	}
-	if limit := min(sealed, s.TakenIn()); w.to == 0 && limit > floor {
-		size, admitted := s.admitFloorStep(now)
+	if limit := min(sealed, w.outbox.takenIn()); w.to == 0 && limit > floor {
+		size, admitted := w.admitStep(now)
 		if !admitted {
 			return nil
 		}
-		w.to, w.grains, err = s.index.NextFloor(limit, cmp.Or(s.cfg.FloorStepBytes, size+4*s.pending))
+		w.to, w.grains, err = w.index.NextFloor(limit, cmp.Or(w.cfg.FloorStepBytes, size+4*w.proposals.pending))
 		if err != nil {
-			return fmt.Errorf("shard %d: cannot raise the floor: %w", s.cfg.Shard, err)
+			return fmt.Errorf("shard %d: cannot raise the floor: %w", w.cfg.Shard, err)
 		}
 	}
-	if w.covered <= s.Applied() {
+	if w.covered <= w.Applied() {
 		w.bytes = 0
 	}
-	room := func() bool { return w.bytes <= floorBytes+max(s.pending-w.bytes, 0) && s.pending <= maxUncommitted }
+	room := func() bool {
+		return w.bytes <= floorBytes+max(w.proposals.pending-w.bytes, 0) && w.proposals.pending <= maxUncommitted
+	}
 	for ; len(w.grains) > 0 && budget > 0 && room(); budget-- {
-		before := s.pending
-		if a := s.uncovered(w.grains[0]); a != nil && !s.cheaperToPin(a, w.grains[0].Bytes) {
-			s.cover(a, fx)
+		before := w.proposals.pending
+		if a := w.uncovered(w.grains[0]); a != nil && !w.cheaperToPin(a, w.grains[0].Bytes) {
+			w.cover(a, fx)
 		}
-		if s.pending > before {
-			w.bytes, w.covered = w.bytes+s.pending-before, s.last()
+		if w.proposals.pending > before {
+			w.bytes, w.covered = w.bytes+w.proposals.pending-before, w.proposals.last()
 		}
 		w.grains = w.grains[1:]
 	}
@@ -122,23 +126,23 @@ func (s *Shard) raiseFloor(now int64, fx *Effects) (err error) {
 	case len(w.grains) > 0:
 		fx.Again = fx.Again || room() // otherwise a commit brings the next Idle
 	case w.to != 0:
-		w.step, w.to, w.grains = s.proposeAlone(now, entry.Record{Type: entry.Floor, Seq: w.to}, fx), 0, nil
+		w.step, w.to, w.grains = w.proposals.proposeAlone(now, entry.Record{Type: entry.Floor, Seq: w.to}, fx), 0, nil
 	case prune:
-		w.step = s.proposeAlone(now, entry.Record{Type: entry.Prune}, fx)
+		w.step = w.proposals.proposeAlone(now, entry.Record{Type: entry.Prune}, fx)
 	}
 	return nil
 }
 
-// admitFloorStep returns how much log the next step may pass. Steps grow with the number of segments that wait, so the
+// admitStep returns how much log the next step may pass. Steps grow with the number of segments that wait, so the
 // floor keeps up with sealing however small the budget is.
-func (s *Shard) admitFloorStep(now int64) (bytes int, admitted bool) {
-	quiet := now-s.floor.active > floorQuiet.Microseconds() && !s.contended()
-	if s.cfg.Pacer == nil || quiet {
+func (w *floorWork) admitStep(now int64) (bytes int, admitted bool) {
+	quiet := now-w.active > floorQuiet.Microseconds() && !w.contended()
+	if w.cfg.Pacer == nil || quiet {
 		return floorStepBytes, true
 	}
 	bytes = pacedFloorBytes
-	for _, segment := range slices.Backward(s.index.Manifest().Segments) {
-		if segment.First <= s.index.Floor().Index+1 {
+	for _, segment := range slices.Backward(w.index.Manifest().Segments) {
+		if segment.First <= w.index.Floor().Index+1 {
 			break
 		}
 		bytes *= 4
@@ -146,17 +150,17 @@ func (s *Shard) admitFloorStep(now int64) (bytes int, admitted bool) {
 			return floorStepBytes, true
 		}
 	}
-	return bytes, s.cfg.Pacer.Admit(pacedFloorCost)
+	return bytes, w.cfg.Pacer.Admit(pacedFloorCost)
 }
 
 // uncovered loads the grain of a record that no snapshot covers by now, and otherwise returns nil. A failure is
 // harmless, because the floor pins the records of a grain without a snapshot.
-func (s *Shard) uncovered(g persistence.GrainSeq) *activation {
-	kind, known := s.cfg.Catalog.Kind(g.Kind)
-	if !known || kind.OneEvent && g.Standalone || s.gave(g.Kind, []byte(g.Key)) {
+func (w *floorWork) uncovered(g persistence.GrainSeq) *activation {
+	kind, known := w.cfg.Catalog.Kind(g.Kind)
+	if !known || kind.OneEvent && g.Standalone || w.gave(g.Kind, []byte(g.Key)) {
 		return nil
 	}
-	a, err := s.activate(kind, g.Key)
+	a, err := w.cache.activate(kind, g.Key)
 	if err != nil || a.snapshot.Seq >= g.Seq || a.seq < g.Seq { // a lower seq follows a deletion
 		return nil
 	}
@@ -165,17 +169,22 @@ func (s *Shard) uncovered(g persistence.GrainSeq) *activation {
 
 // cheaperToPin reports whether a grain's records since its snapshot, at the given size each, take less than half the
 // space of a new one. An earlier version may have leaders that refuse to replay them.
-func (s *Shard) cheaperToPin(a *activation, recordSize int) bool {
-	if !a.kind.SmallUpdates || a.logic != a.kind.Version || s.small(a) {
+func (w *floorWork) cheaperToPin(a *activation, recordSize int) bool {
+	if !a.kind.SmallUpdates || a.logic != a.kind.Version || w.cache.small(a) {
 		return false
 	}
 	recent := a.since <= maxPinned && a.time-a.snapshot.Time < pinnedSpan.Microseconds()
 	return recent && int64(a.since*(recordSize+pinOverhead)) < a.encoded/2
 }
 
-func (s *Shard) cover(a *activation, fx *Effects) {
-	if state, err := s.encode(a.kind, a.state); err == nil && len(state) <= maxSnapshot {
-		s.room(fx)
-		s.appendSnapshot(a, state, floorMark...)
+func (w *floorWork) cover(a *activation, fx *Effects) {
+	if state, err := w.codec.encode(a.kind, a.state); err == nil && len(state) <= maxSnapshot {
+		w.proposals.room(fx)
+		w.snapshots.append(a, state, floorMark...)
 	}
+}
+
+func (w *floorWork) reset() {
+	*w = floorWork{core: w.core, codec: w.codec, outbox: w.outbox, proposals: w.proposals, cache: w.cache,
+		snapshots: w.snapshots, reads: w.reads, turns: w.Stats.Turns}
 }

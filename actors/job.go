@@ -29,8 +29,6 @@ type Pacer interface {
 	Admit(cost int) bool
 }
 
-func (s *Shard) contended() bool { return s.cfg.Pacer != nil && s.cfg.Pacer.Contended() }
-
 var jobs = map[string]func(request []byte) Job{}
 
 // RegisterJob declares a method of [Call] that starts a job. Register methods only during package initialization.

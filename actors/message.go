@@ -177,7 +177,7 @@ type Read struct {
 
 	wait   uint64  // index that must be committed first
 	token  uint64  // confirmation that must have come
-	slot   int     // place among the tails, from 1; see Shard.tails
+	slot   int     // place among the tails, from 1; see reads.tails
 	settle *Settle // that is to be refused, if this is its read
 }
 

@@ -32,7 +32,12 @@ const (
 
 // outbox hands the sends of committed records to their target shards, in log order. It keeps no sends: what a target
 // did not confirm is in the log.
+//
+// A new leader calls begin. For each commit, take collects the sends of its records and send emits them; ack takes the
+// responses. tick repeats what has timed out, and catchUp feeds lagging targets from the log.
 type outbox struct {
+	*core
+
 	targets map[uint64]*target
 	touched []*target // with an open Inbound
 	taken   []taken   // what goes into those
@@ -95,6 +100,8 @@ func (o *outbox) target(shard uint64, from persistence.Mark) *target {
 	return t
 }
 
+func (o *outbox) reset() { *o = outbox{core: o.core} }
+
 // after is a mark behind all sends of an entry.
 func after(index uint64) persistence.Mark {
 	return persistence.Mark{Index: index, Ordinal: math.MaxUint32, Effect: math.MaxUint32}
@@ -102,14 +109,14 @@ func after(index uint64) persistence.Mark {
 
 // begin reads the log from the stored cursor: what lies behind it may have been lost on the way. Targets know what they
 // took in before.
-func (o *outbox) begin(s *Shard, fx *Effects) error {
+func (o *outbox) begin(fx *Effects) error {
 	o.began = 0
 	if o.held != 0 {
 		return nil
 	}
-	applied, _ := s.index.Applied()
-	for index := s.index.Outbox() + 1; index <= applied; index++ {
-		if err := o.read(s, index, false); err != nil {
+	applied, _ := o.index.Applied()
+	for index := o.index.Outbox() + 1; index <= applied; index++ {
+		if err := o.read(index, false); err != nil {
 			return err
 		}
 	}
@@ -118,8 +125,8 @@ func (o *outbox) begin(s *Shard, fx *Effects) error {
 }
 
 // read takes the sends of one entry of the log; see takeFor.
-func (o *outbox) read(s *Shard, index uint64, again bool) error {
-	term, data, err := s.index.Entry(index)
+func (o *outbox) read(index uint64, again bool) error {
+	term, data, err := o.index.Entry(index)
 	if err != nil {
 		return fmt.Errorf("outbox: %w", err)
 	}
@@ -128,31 +135,31 @@ func (o *outbox) read(s *Shard, index uint64, again bool) error {
 	}
 	r, err := entry.Open(data)
 	if err != nil {
-		return fmt.Errorf("outbox: shard %d index %d: %w", s.cfg.Shard, index, err)
+		return fmt.Errorf("outbox: shard %d index %d: %w", o.cfg.Shard, index, err)
 	}
 	// The read starts at a send, where the previous data entry is not known.
-	slot := journal.Slot{Lineage: s.index.LineageOf(index), Index: index, Term: term, Previous: journal.AnyData}
+	slot := journal.Slot{Lineage: o.index.LineageOf(index), Index: index, Term: term, Previous: journal.AnyData}
 	if !slot.Fits(&r.Header) {
 		return nil
 	}
 	for rec, err := range journal.Records(r) {
 		if err != nil {
-			return fmt.Errorf("outbox: shard %d index %d: %w", s.cfg.Shard, index, err)
+			return fmt.Errorf("outbox: shard %d index %d: %w", o.cfg.Shard, index, err)
 		}
-		o.takeFor(s, index, rec, again)
+		o.takeFor(index, rec, again)
 	}
 	return nil
 }
 
 // early hands over the sends of the entry that is proposed next, where there is one log, and tells whether it did. The sends of a
 // large entry wait for its commit: there is so much to do then that nobody gains by reading it twice.
-func (o *outbox) early(s *Shard, data []byte, fx *Effects) bool {
-	if !s.cfg.OneLog {
+func (o *outbox) early(index uint64, data []byte, fx *Effects) bool {
+	if !o.cfg.OneLog {
 		return false
 	}
-	applied, _ := s.index.Applied()
+	applied, _ := o.index.Applied()
 	if o.held != 0 || len(data) > smallBytes || applied < o.late {
-		o.late = s.next // and so do all behind it, or they would overtake it
+		o.late = index // and so do all behind it, or they would overtake it
 		return false
 	}
 	err := o.reader.Reset(data)
@@ -161,30 +168,30 @@ func (o *outbox) early(s *Shard, data []byte, fx *Effects) bool {
 		if more, err = o.reader.Next(&o.record); !more {
 			break
 		}
-		o.take(s, s.next, &o.record)
+		o.take(index, &o.record)
 	}
 	if err != nil {
-		panic(fmt.Errorf("shard %d: cannot decode a newly built entry: %w", s.cfg.Shard, err))
+		panic(fmt.Errorf("shard %d: cannot decode a newly built entry: %w", o.cfg.Shard, err))
 	}
 	o.send(fx)
 	return true
 }
 
 // take notes the sends of a record that was just committed, or is about to be.
-func (o *outbox) take(s *Shard, index uint64, rec *entry.Record) {
+func (o *outbox) take(index uint64, rec *entry.Record) {
 	if len(rec.Effects) > 0 && o.held == 0 {
-		o.takeFor(s, index, rec, false)
+		o.takeFor(index, rec, false)
 	}
 }
 
 // takeFor notes the sends of a record: for all targets that do not lag, or again for those that are fed from the log.
-func (o *outbox) takeFor(s *Shard, index uint64, rec *entry.Record, again bool) {
+func (o *outbox) takeFor(index uint64, rec *entry.Record, again bool) {
 	for i := range rec.Effects {
 		e := &rec.Effects[i]
 		if e.Type != entry.Send {
 			continue
 		}
-		to := s.cfg.Route(e.Kind, e.Key)
+		to := o.cfg.Route(e.Kind, e.Key)
 		m := persistence.Mark{Index: index, Ordinal: rec.Ordinal, Effect: uint32(i)}
 		t := o.target(to, after(index-1))
 		if !t.sent.Less(m) || again && !t.fed || !again && t.lags {
@@ -195,7 +202,7 @@ func (o *outbox) takeFor(s *Shard, index uint64, rec *entry.Record, again bool) 
 			continue
 		}
 		if t.open == nil {
-			t.open = &Inbound{From: s.cfg.Shard, To: to, Lineage: s.index.Lineage(), Previous: t.link}
+			t.open = &Inbound{From: o.cfg.Shard, To: to, Lineage: o.index.Lineage(), Previous: t.link}
 			t.flying = append(t.flying, parcel{first: index})
 			o.touched = append(o.touched, t)
 		}
@@ -212,7 +219,7 @@ func (o *outbox) takeFor(s *Shard, index uint64, rec *entry.Record, again bool) 
 		o.pending.update(t)
 		t.count++
 		t.bytes += len(e.Payload)
-		s.Stats.Sends++
+		o.Stats.Sends++
 	}
 }
 
@@ -245,19 +252,19 @@ func (o *outbox) send(fx *Effects) {
 }
 
 // ack takes the answer of a target.
-func (o *outbox) ack(s *Shard, a *Ack, now int64) {
+func (o *outbox) ack(a *Ack, now int64) {
 	t := o.targets[a.From]
 	if t == nil {
 		return
 	}
 	// who led this shard before may have sent to that one already; it goes on when this node has heard of it
-	if a.Gave > s.cfg.Shards {
-		o.back(t, after(s.index.Outbox()), now)
+	if a.Gave > o.cfg.Shards {
+		o.back(t, after(o.index.Outbox()), now)
 		return
 	}
 	if a.Refused {
 		// what the stored cursor covers was taken in, whatever the target knows to say
-		floor := after(s.index.Outbox())
+		floor := after(o.index.Outbox())
 		if floor.Less(a.Mark) {
 			floor = a.Mark
 		}
@@ -360,22 +367,23 @@ func (t *target) hungry() bool {
 	return t.count <= maxSends/2 && t.bytes <= maxSendBytes/2 && (!t.away || t.count == 0)
 }
 
-// catchUp feeds the targets that lag and have room again from the log. One reading serves all of them.
-func (o *outbox) catchUp(s *Shard, now int64, fx *Effects) error {
-	if len(o.lagging) == 0 || !s.leading {
+// catchUp feeds the targets that lag and have room again from the log. One reading serves all of them. next is the
+// index of the open entry.
+func (o *outbox) catchUp(now int64, next uint64, fx *Effects) error {
+	if len(o.lagging) == 0 || !o.leading {
 		return nil
 	}
-	applied, _ := s.index.Applied()
+	applied, _ := o.index.Applied()
 	index := applied + 1
 	var fed []*target
 	for _, t := range o.lagging {
 		if t.due(now) && t.hungry() {
 			t.fed, fed = true, append(fed, t)
-			index = min(index, max(t.sent.Index, s.index.Floor().Index+1))
+			index = min(index, max(t.sent.Index, o.index.Floor().Index+1))
 		}
 	}
 	for n := 0; n < catchUpEntries && index <= applied; n++ {
-		if err := o.read(s, index, true); err != nil {
+		if err := o.read(index, true); err != nil {
 			return err
 		}
 		hungry := false
@@ -398,7 +406,7 @@ func (o *outbox) catchUp(s *Shard, now int64, fx *Effects) error {
 		if !t.full() {
 			if !t.sent.Less(after(applied)) {
 				o.set(t, false, t.away)
-				o.late = s.next - 1 // it was passed over in what is under way
+				o.late = next - 1 // it was passed over in what is under way
 			} else {
 				fx.Again = true
 			}
@@ -437,14 +445,73 @@ func (s *Shard) AwaitsAcks() bool { return len(s.outbox.lagging) > 0 }
 
 // tellTakenIn tells the replicas that follow how far sends were taken in, where that has changed. Without it each would know only
 // what was so when it led the last time, and read all entries since then before it leads again.
-func (s *Shard) tellTakenIn(now int64, fx *Effects) {
-	o := &s.outbox
-	if since := now - o.toldAt; !s.leading || since >= 0 && since < tellEvery {
+func (o *outbox) tellTakenIn(now int64, fx *Effects) {
+	if since := now - o.toldAt; !o.leading || since >= 0 && since < tellEvery {
 		return
 	}
-	applied, _ := s.index.Applied()
+	applied, _ := o.index.Applied()
 	if c := o.cursor(applied); c > o.told {
 		o.told, o.toldAt, fx.TakenIn = c, now, c
-		s.index.RaiseOutbox(c)
+		o.index.RaiseOutbox(c)
 	}
+}
+
+// Hurry makes the targets commit the sends that are on their way without lingering. Call it before waiting for
+// [Shard.Delivered].
+func (s *Shard) Hurry() { s.outbox.hurry = s.cfg.Linger }
+
+// hurryTargets sends an empty Inbound after each target's last one.
+func (o *outbox) hurryTargets(fx *Effects) {
+	if !o.hurry {
+		return
+	}
+	o.hurry = false
+	for _, t := range o.pending {
+		if len(t.flying) == 0 || t.flying[len(t.flying)-1].hurried {
+			continue
+		}
+		t.flying[len(t.flying)-1].hurried = true
+		fx.Sends = append(fx.Sends, &Inbound{From: o.cfg.Shard, To: t.shard, Lineage: o.index.Lineage()})
+	}
+}
+
+// reroute goes on with a target that was split.
+func (o *outbox) reroute(now int64, in Reroute) {
+	o.cfg.Route, o.cfg.Shards = in.Route, max(o.cfg.Shards, in.To)
+	if t := o.targets[in.From]; t != nil && o.leading {
+		o.halve(t, in.To, now)
+	}
+}
+
+// halve feeds a target and the other half of it from behind what is known to be taken in.
+func (o *outbox) halve(t *target, to uint64, now int64) {
+	from := t.sent
+	if len(t.flying) > 0 {
+		from = after(t.flying[0].first - 1)
+	}
+	other := o.target(to, from)
+	for _, half := range [...]*target{t, other} {
+		o.back(half, from, now)
+		half.pause, half.retry = 0, now
+	}
+}
+
+// deliver lets sends leave that waited for those of the shard that this one was made of.
+func (o *outbox) deliver(fx *Effects) error {
+	if o.held == 0 {
+		return nil
+	}
+	o.held = 0
+	return o.begin(fx)
+}
+
+// TakenIn is an index up to which all sends of the shard are known to be taken in by their targets.
+func (s *Shard) TakenIn() uint64 { return s.outbox.takenIn() }
+
+func (o *outbox) takenIn() uint64 {
+	if !o.leading {
+		return o.index.Outbox()
+	}
+	applied, _ := o.index.Applied()
+	return o.cursor(applied)
 }

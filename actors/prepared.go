@@ -25,18 +25,10 @@ type Decoded struct {
 }
 
 func (s *Shard) stepPrepared(now int64, p *Prepared, fx *Effects) error {
-	s.copies, s.decoded = &p.Reads, p.Decoded
+	s.turns.copies, s.inbox.decoded = &p.Reads, p.Decoded
 	err := s.Step(now, p.Input, fx)
-	s.copies, s.decoded = nil, nil
+	s.turns.copies, s.inbox.decoded = nil, nil
 	return err
-}
-
-// decodeSend decodes send i of the running input.
-func (s *Shard) decodeSend(e *grains.EventType, i int, payload []byte) (proto.Message, error) {
-	if i < len(s.decoded) && s.decoded[i].Type == e {
-		return s.decoded[i].Message, nil
-	}
-	return e.Decode(payload)
 }
 
 // Retried returns the dead letter that a settlement would run again. It returns false if there is none or it cannot

@@ -1,0 +1,73 @@
+package actors
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/granary-dev/granary/persistence"
+)
+
+// Outcomes that only reads of history have. [Outcomes] does not count them.
+const (
+	Expired            Outcome = 64 // retention removed the records; see [Read].Oldest
+	ArchiveUnavailable Outcome = 65 // the records are in an archive that cannot be reached; the caller may retry
+)
+
+// archiveRead is the part of a read that must not run on the shard's goroutine.
+type archiveRead struct {
+	grain *persistence.ArchivedGrain
+	fetch func(context.Context, *persistence.ArchivedGrain) error // nil once it has run
+	err   error
+	// resume continues the read on the shard.
+	resume func(*historyReader) (*archiveRead, error)
+}
+
+// NeedsArchive reports whether a read in [Effects] is unfinished. Instead of calling Done, the driver then calls
+// FetchArchive and passes the read to the shard again.
+func (r *Read) NeedsArchive() bool { return r.archive != nil && r.archive.fetch != nil }
+
+// FetchArchive reads from the archive. It blocks, and may run on any goroutine.
+func (r *Read) FetchArchive(ctx context.Context) {
+	a := r.archive
+	a.err, a.fetch = a.fetch(ctx, a.grain), nil
+}
+
+// read starts or continues a read of a grain's records or past state.
+func (hr *historyReader) read(r *Read) (err error) {
+	a := r.archive
+	current := a != nil && !r.NeedsArchive() && !hr.index.Outdated(a.grain, a.err)
+	switch r.archive = nil; {
+	case current && errors.Is(a.err, persistence.ErrArchiveUnavailable):
+		err = failf(ArchiveUnavailable, "shard %d: %w", hr.cfg.Shard, a.err)
+	case current && a.err != nil:
+		err = failf(Corrupt, "shard %d: %w", hr.cfg.Shard, a.err)
+	case current:
+		r.archive, err = a.resume(hr)
+	case r.History != nil:
+		r.archive, err = hr.page(r.History)
+	default:
+		r.archive, err = hr.pastState(r.Get)
+	}
+	if expired := new(expiredError); errors.As(err, &expired) {
+		r.Oldest = expired.oldest
+	}
+	return err
+}
+
+// expiredError names the seq from which history continues. gap means that earlier records remain too.
+type expiredError struct {
+	oldest uint64
+	gap    bool
+}
+
+func (e *expiredError) Error() string {
+	if e.gap {
+		return fmt.Sprintf("records before seq %d were lost with an abandoned segment", e.oldest)
+	}
+	return fmt.Sprintf("history before seq %d has expired", e.oldest)
+}
+
+func expiredBefore(kind, key string, oldest uint64, gap bool) error {
+	return failf(Expired, "%s/%s: %w", kind, key, &expiredError{oldest, gap})
+}
