@@ -1,5 +1,5 @@
-// Package granary_test holds the module to the pictures drawn in ARCHITECTURE.md: who may import whom, which packages
-// are pure, and how packages and files are called.
+// Package granary_test checks the rules of ARCHITECTURE.md: which package may import which, which are pure, and how
+// packages and files are named.
 package granary_test
 
 import (
@@ -94,8 +94,7 @@ func readLayers(t *testing.T) (l layers) {
 
 // depth returns the position of a package's layer, or -1.
 func (l layers) depth(pkg string) int {
-	top, _, _ := strings.Cut(pkg, "/")
-	return slices.Index(l, top)
+	return slices.IndexFunc(l, func(dir string) bool { return within(pkg, dir) })
 }
 
 // isEngine reports whether a package is part of every node, whichever kinds it runs.

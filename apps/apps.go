@@ -1,8 +1,47 @@
-// Package apps wires the services that run apps. Each has its own package, and the grains of package app hold the
-// state. Importing this package also registers all methods that the services call on the leaders of shards.
+// Package apps wires the services that run apps. The grains of grains/app hold the state.
+//
+// The gateway calls [New] once, and then the methods of the services. A node's workers drive timers, backfills,
+// outboxes and expiry in the same way. Importing this package also registers all methods that the services call on the
+// leaders of shards. Its own tests run the services together on an in-memory node.
 //
 // Invariant: a service holds only caches, so any node can serve any call. It starts no goroutines and waits only
 // through its clock and router, so the simulator runs it unchanged. Callers authorize requests.
+//
+// # Packages
+//
+//	registry            parses and applies versions, and caches each app
+//	  capability        holds back what this release adds until every node runs it
+//	  faultcount        counts refused events and failed rules on this node
+//	write/
+//	  ingest            checks and commits events: at once, in order, or as history
+//	  barrier           waits until the sends of stored events have arrived
+//	  source            verifies, unpacks and routes webhooks
+//	  timers            fires the due timers
+//	  actorcall         calls, reads, deletes and expires scripted actors
+//	  outbox            sends their events and HTTP requests; only a node runs its Dispatcher, which starts goroutines
+//	serve/
+//	  read              features, previews and explanations
+//	  rank              rankings and catalogues; itemindex orders the current items, and itemcheck checks feeds
+//	  lists             block lists, allow lists and named lists
+//	  reviews           the review queue
+//	  appjson           writes features and decisions as plain JSON
+//	stored/
+//	  entities          reads entities' states and records, and what was deleted or retracted
+//	  eventlog          decodes whole stored events, joins their records, and replays a key
+//	  locate            proves where events are stored, so that a reader can skip most history
+//	  history           selects the stored events for training sets and SQL
+//	analyze/
+//	  training          point-in-time training sets; like backtest, it needs no cluster
+//	  backtest          decides on past events as a version would have
+//	  revenue           attributes orders and refunds to the variants of experiments
+//	  stats, monitor    compute and report an app's figures, faults and held trainings
+//	  decisionmetrics   counts decisions for Prometheus; only the leader that made a record counts it
+//	revise/
+//	  backfill          fills a pending version's new features and labels
+//	  retrain           computes the inputs that trainers' examples lack
+//	  retract           retracts events and undoes imports
+//	  erase             deletes entities and apps, on request or when they expire
+//	apptest             runs a file's own tests over a shard in memory
 package apps
 
 import (

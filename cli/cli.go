@@ -1,5 +1,8 @@
 // Package cli is the core of the command line: targets and calls, failures, output, tables, paging and flags.
 //
+// Package commands builds the command tree and runs it, for the arguments and streams that granary.Main passes in.
+// Package config is the configuration of a node; supervise and fleet run nodes as child processes.
+//
 // Each package below it with a Commands function is a command group. A group holds flags, help texts and output; the
 // work is done by a node, over the public API, or by the package that owns it.
 //

@@ -1,5 +1,11 @@
 // Package dataset reads transactions, ratings and events of any kind from a user's file, in time order and with
 // bounded memory.
+//
+// A command opens the file with package tabular, which turns each format into cells. This package maps the columns to
+// fields, and types and sorts the rows into a [Set]. Package importer publishes a set so that no row counts twice, and
+// starter writes a first app for a file. Package export goes the other way, from SQL results to Parquet.
+//
+// Invariant: an ambiguous value is an error, never a guess.
 package dataset
 
 import (

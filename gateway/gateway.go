@@ -1,16 +1,18 @@
-// Package gateway is the door of a node: clients publish events and look at grains through it, by gRPC and by JSON on one
+// Package gateway is a node's public API: clients publish events and read grains through it, by gRPC and by JSON on one
 // port.
 //
-// Here live the port ([Gateway.Serve]), publishing, subscribing, and the bounds on what clients can make a node do.
-// The other calls of the public API are the services under gateway/api, which services.go wires.
-// What an event must look like is in intake, what is answered in answer, how a stream goes on in session; those are pure.
-// Here never live turns, storage or the placement of shards: the gateway hands batches and reads to a [routing.Router] and
-// waits.
+// A node creates it with [NewStarting] and calls [Gateway.Serve], so that health checks are answered during recovery.
+// [Gateway.Attach] then opens the API, and [Gateway.Stop] drains it.
 //
-// Invariant: what the gateway refuses never reached a shard, and what reached a shard is answered with the shard's own
-// outcome or not at all. Nothing waits here without a bound: connections, streams, batches and bytes in flight are all
-// limited, and who meets a limit is told, or is not read from. A subscription pulls: a client that does not read it holds a
-// page of entries and a response, and nobody up.
+// This package has the port, publishing, subscribing, and the bounds on what clients can make a node do. Package api
+// declares each method as a row, and the packages below it are the other services, which services.go wires. Package
+// session is the pure state machine of one publishing stream, and console serves the web console. Turns, storage and
+// placement are not here: the gateway hands batches and reads to a [routing.Router] and waits.
+//
+// Invariant: a request that the gateway refuses never reached a shard, and one that reached a shard is answered with
+// the shard's own outcome or not at all. A method without an access rule is denied. Connections, streams, batches and
+// bytes in flight are all limited; a client at a limit gets an error, or is not read from. A subscription pulls, so a
+// client that does not read holds one page of entries and one response, and blocks nobody.
 //
 // # One port
 //

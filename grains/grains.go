@@ -9,6 +9,12 @@
 // Whatever a handler may look at comes from the [Turn]; replaying a journal through the same handlers gives the same
 // state, byte for byte.
 //
+// An author declares a [Kind] and passes it to granary.Main. Package actors then calls its handlers through a [Runner],
+// one turn at a time for each grain, and again when it replays the journal.
+//
+// The packages below this one hold all other code that runs inside a turn. Start with the ready-made user, product and
+// account, or with the smaller kinds in samples. ARCHITECTURE.md lists the rest.
+//
 // # Raising a version
 //
 // Records keep the version that ran, and are folded by it for ever. So when a handler is to compute something else:

@@ -1,7 +1,12 @@
-// Package node wires one Granary process from the parts in cluster. It owns the options and the order of
-// startup and shutdown, and has no rules about events, replicas or placement.
+// Package node wires one Granary process from the layers below it. It owns the options and the order of startup and
+// shutdown, and has no rules about events, replicas or placement.
+//
+// [Serve] starts a process: the gateway first, then the store, the cluster and the workers. [Process.Shutdown] stops
+// it. Tests use a [Node] without a gateway. Package backup copies a running cluster to an object store, and turns a
+// backup or the remaining replicas into the first node of a new one.
 //
 // Invariant: Close waits for every goroutine except those that hang in a handler, which exit without touching anything.
+// A restore that has a delivered message also has its send.
 package node
 
 import (

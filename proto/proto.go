@@ -1,5 +1,11 @@
-// Package proto embeds the protobuf sources of Granary's public API and built-in kinds. The generated Go code is in
-// the subdirectories.
+// Package proto embeds the protobuf sources of Granary's public API and built-in kinds. `make generate` writes the Go
+// code beside each source, and that code is committed.
+//
+// The packages that buf.gen.yaml lists also get vtprotobuf's faster codecs. tools/codecs leaves out the files of rare
+// messages, and says which get a decoder that does not copy. UnmarshalVT does not limit nesting: check the depth of an
+// untrusted recursive message first, or use proto.Unmarshal.
+//
+// Invariant: the names and field numbers of stored messages never change, because journals hold them.
 package proto
 
 import "embed"

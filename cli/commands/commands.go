@@ -1,5 +1,5 @@
-// Package commands is the command line of granary: [Run] and the command tree. The commands are in groups under
-// cli. Nothing there touches os.Args, os.Stdout or signals; all of that comes in with the [Environment], so
+// Package commands is the command line of granary: [Run] and the command tree. The commands are in groups beside
+// it. Nothing there touches os.Args, os.Stdout or signals; all of that comes in with the [Environment], so
 // that every command runs in a test as it runs in a shell.
 package commands
 
