@@ -111,7 +111,7 @@ func (a *asks) awaits(b *Batch) bool {
 		return false
 	}
 	if a.hasDeleted {
-		through, err := a.index.ErasedThrough(persistence.AppendGrain(nil, "", e.Kind.Name, e.Key))
+		through, err := a.index.Erasures.Through(persistence.AppendGrain(nil, "", e.Kind.Name, e.Key))
 		if err != nil {
 			r.Outcome, r.Reason = Corrupt, fmt.Sprintf("cannot read the event's reply: %v", err)
 			return false
@@ -149,18 +149,18 @@ func (a *asks) awaits(b *Batch) bool {
 // storedReply is the reply to an event that deferred it, encoded as a google.protobuf.Any; nil if it has none yet. at is the
 // journal time of the event.
 func (a *asks) storedReply(kind, key string, seq uint64, at int64) ([]byte, error) {
-	index, ordinal, ok, err := a.index.Reply(persistence.AppendGrain(nil, "", kind, key), seq, at, a.time)
+	index, ordinal, ok, err := a.index.Replies.Find(persistence.AppendGrain(nil, "", kind, key), seq, at, a.time)
 	if err != nil || !ok {
 		return nil, err
 	}
 	if a.belowFloor(index) {
-		rec, err := a.index.Answer(persistence.AppendGrain(nil, "", kind, key), seq)
+		rec, err := a.index.Receipts.Answer(persistence.AppendGrain(nil, "", kind, key), seq)
 		if err != nil {
 			return nil, err
 		}
 		return replyOf(rec)
 	}
-	d, err := a.index.Directory(index)
+	d, err := a.index.Entries.Directory(index)
 	if err != nil {
 		return nil, err
 	}

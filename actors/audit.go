@@ -176,7 +176,7 @@ func (u *audit) rankSamples(samples []sample) {
 		}
 		perHandler[c.handler]++
 		perGrain[grain]++
-		below, _, err := u.index.Snapshots(persistence.AppendGrain(nil, "", c.handler.kind, c.get.Key), c.get.AtSeq)
+		below, _, err := u.index.Snapshots.BySeq(persistence.AppendGrain(nil, "", c.handler.kind, c.get.Key), c.get.AtSeq)
 		if err == nil {
 			// A turn with a snapshot of its own is not replayed, so it proves nothing.
 			c.cost = cmp.Or(c.get.AtSeq-below.Seq, math.MaxUint64)
@@ -188,7 +188,7 @@ func (u *audit) rankSamples(samples []sample) {
 // findSamples returns the recent turns with digests. It also notes missing event types and suspect grains.
 func (u *audit) findSamples() (samples []sample) {
 	missing, repaired := map[handlerID]bool{}, map[grains.Ref]uint64{}
-	for r := range u.index.Recent(auditRecords, auditBytes) {
+	for r := range u.index.Entries.Recent(auditRecords, auditBytes) {
 		kind, ok := u.cfg.Catalog.Kind(r.Kind)
 		if !ok {
 			continue

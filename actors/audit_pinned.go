@@ -44,7 +44,7 @@ func (u *audit) auditPinned(kind *grains.Definition) {
 	}
 	u.pinnedAt[kind.Name] = floor
 	tried, previous := map[handlerID]int{}, map[handlerID]string{}
-	for index, r := range u.index.PinnedRecords(kind.Name, auditPins) {
+	for index, r := range u.index.Pins.Records(kind.Name, auditPins) {
 		h, key := handlerOf(r), string(r.Key)
 		_, digested := r.StateDigest()
 		_, changed := r.Extension(entry.ExtensionChangedHandler)
@@ -62,11 +62,11 @@ func (u *audit) auditPinned(kind *grains.Definition) {
 
 func (u *audit) replayPinned(kind *grains.Definition, key string, index, seq uint64) error {
 	grain := persistence.AppendGrain(nil, "", kind.Name, key)
-	at, _, err := u.index.Snapshots(grain, seq-1)
+	at, _, err := u.index.Snapshots.BySeq(grain, seq-1)
 	if err != nil {
 		return err
 	}
-	f := folder{replayer: u.replayer, kind: kind, key: []byte(key), fetch: u.index.GrainFetch(grain)}
+	f := folder{replayer: u.replayer, kind: kind, key: []byte(key), fetch: u.index.Pins.GrainFetch(grain)}
 	base, err := f.snapshot(at)
 	if err == nil {
 		_, _, _, err = f.fold(base, index, seq)

@@ -243,7 +243,7 @@ func (bs *batches) finish(b *Batch, fx *Effects) {
 			}
 		}
 		if err == nil && at != d.index && !bs.belowFloor(d.index) {
-			directory, err = bs.index.Directory(d.index)
+			directory, err = bs.index.Entries.Directory(d.index)
 			at = d.index
 		}
 		r := &b.Results[d.event]
@@ -258,7 +258,7 @@ func (bs *batches) finish(b *Batch, fx *Effects) {
 				Reason: fmt.Sprintf("cannot read the event's original result: %v", err)}
 			at = 0
 		} else {
-			r.Position.Lineage = bs.index.LineageOf(r.Position.Index)
+			r.Position.Lineage = bs.index.Splits.LineageOf(r.Position.Index)
 		}
 		if before.Outcome == Conflict { // it takes only the seq of the original
 			before.Seq = r.Seq
@@ -274,7 +274,7 @@ func (bs *batches) finish(b *Batch, fx *Effects) {
 // search finds the entry of a producer's event among the newest records of its grain, for one that is older than what is
 // remembered of the producer; 0 when it is not there. all tells that there are no older records.
 func (bs *batches) search(e *Event, producer string) (found uint64, all bool, err error) {
-	head, err := bs.index.Head(persistence.AppendGrain(bs.keyBuf[:0], "", e.Kind.Name, e.Key))
+	head, err := bs.index.Heads.Get(persistence.AppendGrain(bs.keyBuf[:0], "", e.Kind.Name, e.Key))
 	if err != nil || head.Seq == 0 {
 		return 0, true, err
 	}
@@ -288,7 +288,7 @@ func (bs *batches) search(e *Event, producer string) (found uint64, all bool, er
 		n += len(records)
 		return found == 0 && n < searched
 	}
-	err = persistence.Walk(bs.index.Directory, head.Last, "", e.Kind.Name, []byte(e.Key), visit)
+	err = persistence.Walk(bs.index.Entries.Directory, head.Last, "", e.Kind.Name, []byte(e.Key), visit)
 	if archived(err) {
 		return 0, false, nil
 	}

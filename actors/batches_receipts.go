@@ -18,9 +18,9 @@ func (c *receipts) load(x *persistence.Index, link *Link, index uint64) (err err
 	switch {
 	case c.index == index:
 	case link != nil:
-		c.all, err = x.ProducerReceipts(link.Producer, index)
+		c.all, err = x.Receipts.OfProducer(link.Producer, index)
 	default:
-		c.all, err = x.IDReceipts(index)
+		c.all, err = x.Receipts.OfIDs(index)
 	}
 	if c.index = index; err != nil {
 		c.index = 0
@@ -52,7 +52,7 @@ func (bs *batches) firstFromReceipt(b *Batch, d duplicate, cache *receipts) erro
 	}
 	rec := &entry.Record{Type: c.Type, Ordinal: c.Ordinal, Seq: c.Seq}
 	if c.Detailed {
-		detail, index, err := bs.index.Outcome(persistence.AppendGrain(nil, "", e.Kind.Name, e.Key), c.Seq)
+		detail, index, err := bs.index.Receipts.Outcome(persistence.AppendGrain(nil, "", e.Kind.Name, e.Key), c.Seq)
 		if err != nil {
 			return err
 		}

@@ -101,7 +101,7 @@ func (c *grainCache) bare(kind *grains.Definition, kindName, key string) (*activ
 
 // small tells whether the state of a grain would stand in its head, by the estimate.
 func (c *grainCache) small(a *activation) bool {
-	return a.kind != nil && a.state != nil && a.encoded <= int64(c.index.InlineBytes())
+	return a.kind != nil && a.state != nil && a.encoded <= int64(c.index.Heads.InlineBytes())
 }
 
 // belongsInHead reports whether a small state is missing from its head. Loading it from a snapshot takes four lookups.
@@ -161,11 +161,11 @@ func (c *grainCache) storeState(a *activation, inHead, beside bool) {
 		return // the next read reports it, and the journal has the records
 	}
 	c.resize(a, int64(len(state)))
-	if !beside && len(state) > c.index.InlineBytes() {
+	if !beside && len(state) > c.index.Heads.InlineBytes() {
 		return // the estimate was too low
 	}
 	c.keyBuf = persistence.AppendGrain(c.keyBuf[:0], "", a.kind.Name, a.keyBytes)
-	a.inline = c.index.PutState(c.keyBuf, persistence.Head{Seq: a.seq, Last: a.last, Time: a.time},
+	a.inline = c.index.Heads.PutState(c.keyBuf, persistence.Head{Seq: a.seq, Last: a.last, Time: a.time},
 		persistence.State{Seq: a.seq, Logic: a.logic, Snapshot: a.snapshot, Data: state}, inHead)
 	a.stored = a.seq
 }
@@ -188,7 +188,7 @@ func (c *grainCache) getNow(g *Get) error {
 	}
 	g.State, g.Seq, g.Time = nil, a.seq, a.time
 	if a.seq != 0 {
-		g.Position = entry.Position{Lineage: c.index.LineageOf(a.last), Index: a.last, Ordinal: a.ordinal}
+		g.Position = entry.Position{Lineage: c.index.Splits.LineageOf(a.last), Index: a.last, Ordinal: a.ordinal}
 	}
 	if g.Unchanged() {
 		return nil

@@ -33,7 +33,7 @@ func (c *grainCache) stored(name grains.Ref) (persistence.Head, persistence.Stat
 		return persistence.Head{Seq: state.Seq, Last: state.Snapshot.Index, Time: state.Snapshot.Time}, state, nil
 	}
 	c.nameBuf = persistence.AppendGrain(c.nameBuf[:0], "", name.Kind, name.Key)
-	return c.index.Load(c.nameBuf)
+	return c.index.Heads.Load(c.nameBuf)
 }
 
 // storedHead is stored without the state, which may be corrupt. It reports whether the head holds a snapshot.
@@ -42,7 +42,7 @@ func (c *grainCache) storedHead(name grains.Ref) (_ persistence.Head, inHead boo
 		head, _, err := c.stored(name)
 		return head, true, err
 	}
-	return c.index.PeekHead(persistence.AppendGrain(nil, "", name.Kind, name.Key))
+	return c.index.Heads.Peek(persistence.AppendGrain(nil, "", name.Kind, name.Key))
 }
 
 // target returns the grain for a send. It is not resident if it may become an index entry.

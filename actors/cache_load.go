@@ -41,7 +41,7 @@ func (c *grainCache) load(kind *grains.Definition, key string, shared *persisten
 	current := head.Seq == 0 || ok && base.Seq == head.Seq && (a.inHead || len(c.versions.cuts) == 0)
 	irregular := !current && (kind.RarelyUsed || c.versions.cutting(kind.Name))
 	if irregular || head.Seq-a.snapshot.Seq >= uint64(kind.SnapshotEvery) {
-		a.snapshot, _, err = c.index.Snapshots(a.grain(), head.Seq)
+		a.snapshot, _, err = c.index.Snapshots.BySeq(a.grain(), head.Seq)
 		if err != nil {
 			return nil, failf(Corrupt, "shard %d: %v: %w", c.cfg.Shard, a.name, err)
 		}
@@ -67,7 +67,7 @@ func (c *grainCache) restore(a *activation, base persistence.State) (err error) 
 		return nil
 	}
 	// Repairs and the floor leave snapshots that the count of records does not predict.
-	newest, _, lookup := c.index.Snapshots(a.grain(), a.seq)
+	newest, _, lookup := c.index.Snapshots.BySeq(a.grain(), a.seq)
 	switch {
 	case lookup != nil:
 		return failf(Corrupt, "shard %d: %v: %w", c.cfg.Shard, a.name, lookup)
@@ -95,7 +95,7 @@ func (c *grainCache) rebuild(a *activation, fx *Effects) error {
 
 // reload is [grainCache.rebuild] for a grain that has nothing in the open entry.
 func (c *grainCache) reload(a *activation) error {
-	head, base, err := c.index.Load(a.grain())
+	head, base, err := c.index.Heads.Load(a.grain())
 	if !usable(a.kind, head, &base) {
 		base = persistence.State{}
 	}
@@ -148,7 +148,7 @@ func (c *grainCache) foldFrom(a *activation, base persistence.State) error {
 
 // folderOf returns a folder for the current state of a grain. It reads uncommitted, applied and pinned records.
 func (c *grainCache) folderOf(a *activation) folder {
-	applied := c.index.GrainFetch(a.grain())
+	applied := c.index.Pins.GrainFetch(a.grain())
 	fetch := func(index uint64) (*entry.Directory, error) {
 		if index <= c.Applied() {
 			return applied(index)
@@ -164,7 +164,7 @@ func (c *grainCache) place(a *activation) (err error) {
 	case a.placed || a.seq == 0:
 		return nil
 	case c.belowFloor(a.last):
-		a.ordinal, err = c.index.LastOrdinal(a.grain(), a.seq)
+		a.ordinal, err = c.index.Pins.LastOrdinal(a.grain(), a.seq)
 	default:
 		var last []HistoryRecord
 		f := c.folderOf(a)

@@ -57,7 +57,7 @@ func (p Peeker) LastEntry(kind, key string) (entry.Position, error) {
 	if err != nil {
 		return entry.Position{}, err
 	}
-	return entry.Position{Lineage: p.shard.index.LineageOf(a.last), Index: a.last}, nil
+	return entry.Position{Lineage: p.shard.index.Splits.LineageOf(a.last), Index: a.last}, nil
 }
 
 func (p Peeker) activate(kind, key string) (*activation, error) {

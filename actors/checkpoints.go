@@ -42,7 +42,7 @@ func (c *checkpoints) write(force bool) error {
 	clear(c.sampler.first)
 	c.storeStates()
 	applied, _ := c.index.Applied()
-	cursor := c.index.Outbox()
+	cursor := c.index.Outbox.Delivered()
 	if c.leading {
 		cursor = c.outbox.cursor(applied)
 	}
@@ -65,7 +65,7 @@ func (c *checkpoints) storeStates() {
 	records, _ := c.index.Pending()
 	leaving := 8*(c.Stats.Evictions-c.evicted) > uint64(records) // and not just one now and then
 	c.evicted = c.Stats.Evictions
-	c.index.Changed(func(grain string, seq uint64) {
+	c.index.Heads.Changed(func(grain string, seq uint64) {
 		kind, key := persistence.CutGrain(grain)
 		a := c.cache.grains[kind][key]
 		if a == nil {

@@ -54,16 +54,16 @@ func (c *core) Applied() uint64 {
 
 // gave tells whether a grain is another shard's by now, or by what is under way.
 func (c *core) gave(kind string, key []byte) bool {
-	if c.gives == nil && !c.index.Divided() {
+	if c.gives == nil && !c.index.Splits.Divided() {
 		return false
 	}
 	c.keyBuf = persistence.AppendGrain(c.keyBuf[:0], "", kind, key)
-	return !c.index.Owns(c.keyBuf) || c.gives != nil && persistence.GrainHash("", kind, key) >= c.gives.Middle
+	return !c.index.Splits.Owns(c.keyBuf) || c.gives != nil && persistence.GrainHash("", kind, key) >= c.gives.Middle
 }
 
 // gaveAny tells whether a batch has an event for a grain that is another shard's.
 func (c *core) gaveAny(b *Batch) bool {
-	return (c.gives != nil || c.index.Divided()) &&
+	return (c.gives != nil || c.index.Splits.Divided()) &&
 		slices.ContainsFunc(b.Events, func(e Event) bool { return c.gave(e.Kind.Name, []byte(e.Key)) })
 }
 
@@ -83,6 +83,6 @@ func (c *core) gaveRead(r *Read) bool {
 // gaveSome tells whether a source has sends behind a mark for grains that are another shard's: it is to look again whose they
 // are, and go on from there.
 func (c *core) gaveSome(in *Inbound, mark persistence.Mark) bool {
-	return (c.gives != nil || c.index.Divided()) &&
+	return (c.gives != nil || c.index.Splits.Divided()) &&
 		slices.ContainsFunc(in.Sends, func(m Sent) bool { return mark.Less(m.Mark) && c.gave(m.Kind, m.Key) })
 }

@@ -51,7 +51,7 @@ func (r *replica) forgetStates(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	heads, err := index.List("", "book", "", "", 1000)
+	heads, err := index.Heads.List("", "book", "", "", 1000)
 	if err != nil {
 		t.Fatal(err)
 	}

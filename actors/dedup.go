@@ -56,10 +56,10 @@ func (d *dedup) known(now int64, hash uint64, kind *grains.Definition) (k persis
 	}
 	now = d.clock(now)
 	if kind.Fingerprint != nil {
-		k, ok, err = d.index.LongID(hash, now)
+		k, ok, err = d.index.IDs.FindLong(hash, now)
 	}
 	if !ok && err == nil {
-		k, ok, err = d.index.ID(hash, now-kind.IDWindow.Microseconds(), now)
+		k, ok, err = d.index.IDs.Find(hash, now-kind.IDWindow.Microseconds(), now)
 	}
 	if err != nil {
 		err = failf(Corrupt, "shard %d: %w", d.cfg.Shard, err)
@@ -121,7 +121,7 @@ func (d *dedup) producer(id string) (*producer, error) {
 	if p := d.producers[id]; p != nil {
 		return p, nil
 	}
-	known, err := d.index.Producer(id)
+	known, err := d.index.Producers.Get(id)
 	if err != nil {
 		return nil, fmt.Errorf("shard %d: producer %q: %w", d.cfg.Shard, id, err)
 	}
@@ -140,7 +140,7 @@ func (d *dedup) sweep(now int64, fx *Effects) error {
 		return nil
 	}
 	d.swept = now
-	ids, err := d.index.IdleProducers(now - producerIdle)
+	ids, err := d.index.Producers.Idle(now - producerIdle)
 	if err != nil {
 		return fmt.Errorf("shard %d: %w", d.cfg.Shard, err)
 	}

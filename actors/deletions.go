@@ -88,8 +88,8 @@ func (d *deletions) tombstone(a *activation, reason string) Result {
 }
 
 func (d *deletions) recall() error {
-	pending, err := d.index.Erasures(1)
-	d.hasDeleted = len(pending) > 0 || d.index.Manifest().ErasedThrough > 0
+	pending, err := d.index.Erasures.List(1)
+	d.hasDeleted = len(pending) > 0 || d.index.Archive.Manifest().ErasedThrough > 0
 	return err
 }
 
@@ -126,7 +126,7 @@ func (w Writer) DeleteIf(kind, prefix, after string, selects func(key string, la
 
 func (w Writer) deleteSome(kind, prefix, after, reason string, selects func(persistence.Listed) (bool, error),
 ) (deleted int, next string, err error) {
-	page, err := w.shard.index.List("", kind, prefix, after, deletePage)
+	page, err := w.shard.index.Heads.List("", kind, prefix, after, deletePage)
 	if err != nil {
 		return 0, "", err
 	}
@@ -151,7 +151,7 @@ func (w Writer) deleteSome(kind, prefix, after, reason string, selects func(pers
 
 // IdleUnder returns the grains of a page that [Writer.DeleteIdleUnder] would delete if its ttl reached back to a time.
 func (s *Shard) IdleUnder(kind, prefix, after string, since int64) (idle []ListedGrain, next string, _ error) {
-	page, err := s.index.List("", kind, prefix, after, deletePage)
+	page, err := s.index.Heads.List("", kind, prefix, after, deletePage)
 	if err != nil {
 		return nil, "", err
 	}
@@ -177,11 +177,11 @@ func (d *deletions) idle(kind string, g persistence.Listed, since int64) (bool, 
 	if a := d.cache.grains[kind][g.Key]; a != nil && a.last != g.Last { // it has uncommitted records
 		return false, nil
 	}
-	timers, err := d.index.Timers(persistence.TimerRange{Kind: kind, Key: g.Key}, 1)
+	timers, err := d.index.Timers.List(persistence.TimerRange{Kind: kind, Key: g.Key}, 1)
 	if err != nil || len(timers) > 0 {
 		return false, err
 	}
-	letters, err := d.index.DeadLetters(kind, g.Key, persistence.DeadLetter{}, 1)
+	letters, err := d.index.DeadLetters.List(kind, g.Key, persistence.DeadLetter{}, 1)
 	return len(letters) == 0 || letters[0].Key != g.Key, err
 }
 
@@ -196,8 +196,8 @@ type Ancestry struct {
 // Ancestry returns the shard's split ancestry as of the applied entries.
 func (w Writer) Ancestry() Ancestry {
 	s := w.shard
-	first, last := s.index.Range()
-	return Ancestry{Root: s.index.LineageOf(1), Gave: s.index.Gave(), FirstHash: first, LastHash: last}
+	first, last := s.index.Splits.Range()
+	return Ancestry{Root: s.index.Splits.LineageOf(1), Gave: s.index.Splits.Gave(), FirstHash: first, LastHash: last}
 }
 
 // Erase takes over the erasures of another shard if both descend from root. It returns the newest shard that was split
@@ -211,7 +211,7 @@ func (w Writer) Erase(root uint64, erasures []persistence.Erasure) (gave uint64,
 		return 0, fmt.Errorf("shard %d is being split", s.cfg.Shard)
 	}
 	for _, e := range erasures {
-		known, err := s.index.ErasedThrough(persistence.AppendGrain(nil, "", e.Kind, e.Key))
+		known, err := s.index.Erasures.Through(persistence.AppendGrain(nil, "", e.Kind, e.Key))
 		if err != nil {
 			return 0, err
 		}
@@ -221,5 +221,5 @@ func (w Writer) Erase(root uint64, erasures []persistence.Erasure) (gave uint64,
 				Time: s.advance(w.now, 0)})
 		}
 	}
-	return s.index.Gave(), nil
+	return s.index.Splits.Gave(), nil
 }

@@ -71,7 +71,7 @@ func (w *floorWork) changeManifest(now int64, in ChangeManifest, fx *Effects) {
 	if !w.leading || busy || in.Term != 0 && in.Term != w.term {
 		return
 	}
-	if _, err := w.index.NextManifest(in.Change); err == nil {
+	if _, err := w.index.Archive.NextManifest(in.Change); err == nil {
 		for _, g := range in.Cover {
 			if a := w.uncovered(g); a != nil {
 				w.cover(a, fx)
@@ -84,12 +84,12 @@ func (w *floorWork) changeManifest(now int64, in ChangeManifest, fx *Effects) {
 // raise does a bounded part of the next floor step or, if none is due, of pruning. Its budgets grow with the
 // load, so that the floor keeps up with a saturated shard.
 func (w *floorWork) raise(now int64, fx *Effects) (err error) {
-	floor, sealed := w.index.Floor().Index, w.index.Manifest().Sealed
+	floor, sealed := w.index.Floor().Index, w.index.Archive.Manifest().Sealed
 	budget := floorGrains + w.Stats.Turns - w.turns
 	if w.turns != w.Stats.Turns {
 		w.turns, w.active = w.Stats.Turns, now
 	}
-	prune := floor > 0 && w.index.NeedsPruning()
+	prune := floor > 0 && w.index.Splits.NeedsPruning()
 	if !w.leading || floor == sealed && !prune || w.step > w.Applied() {
 		return nil
 	}
@@ -101,7 +101,7 @@ func (w *floorWork) raise(now int64, fx *Effects) (err error) {
 		if !admitted {
 			return nil
 		}
-		w.to, w.grains, err = w.index.NextFloor(limit, cmp.Or(w.cfg.FloorStepBytes, size+4*w.proposals.pending))
+		w.to, w.grains, err = w.index.Pins.NextFloor(limit, cmp.Or(w.cfg.FloorStepBytes, size+4*w.proposals.pending))
 		if err != nil {
 			return fmt.Errorf("shard %d: cannot raise the floor: %w", w.cfg.Shard, err)
 		}
@@ -141,7 +141,7 @@ func (w *floorWork) admitStep(now int64) (bytes int, admitted bool) {
 		return floorStepBytes, true
 	}
 	bytes = pacedFloorBytes
-	for _, segment := range slices.Backward(w.index.Manifest().Segments) {
+	for _, segment := range slices.Backward(w.index.Archive.Manifest().Segments) {
 		if segment.First <= w.index.Floor().Index+1 {
 			break
 		}

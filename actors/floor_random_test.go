@@ -101,7 +101,7 @@ func (p *twins) disturb() {
 	w := p.truncating
 	switch n := p.rng.IntN(100); {
 	case n < 15:
-		w.run(sealing(w.index.Manifest(), w.shard.Applied()-p.rng.Uint64N(8)))
+		w.run(sealing(w.index.Archive.Manifest(), w.shard.Applied()-p.rng.Uint64N(8)))
 	case n < 30:
 		w.run(actors.Truncate{Index: w.shard.Applied() - p.rng.Uint64N(30)})
 	case n < 35:
@@ -110,7 +110,7 @@ func (p *twins) disturb() {
 		w.powerCut()
 	case n < 38:
 		w.move()
-	case n < 40 && !w.index.Divided():
+	case n < 40 && !w.index.Splits.Divided():
 		w.copyForSplit()
 	case n < 70: // the next request meets uncommitted snapshots and floor records
 		w.must(w.shard.Step(w.now, actors.Idle{}, &w.fx))
@@ -213,7 +213,7 @@ func (p *twins) publish(events ...twinEvent) {
 			if r.Outcome == actors.Conflict {
 				r.Reason = "" // only the log has the name of the original grain
 			}
-			deleted, err := w.index.ErasedThrough(persistence.AppendGrain(nil, "", "book", events[i].key))
+			deleted, err := w.index.Erasures.Through(persistence.AppendGrain(nil, "", "book", events[i].key))
 			if w.must(err); r.Duplicate && r.Position.Index <= deleted {
 				r.Reason, r.Reply = "", nil // erased together with the log
 			}
@@ -261,11 +261,12 @@ func (w *twin) listings() string {
 func (p *twins) finish() {
 	w := p.truncating
 	for range 2 { // the second round passes the snapshots of the first
-		w.rest(sealing(w.index.Manifest(), w.shard.Applied()))
+		w.rest(sealing(w.index.Archive.Manifest(), w.shard.Applied()))
 	}
 	w.rest(actors.Truncate{Index: math.MaxUint64})
-	if w.index.Truncated() < w.index.LastEvent() || w.index.NeedsPruning() {
-		p.t.Fatalf("truncated to %d of %d; unpruned: %t", w.index.Truncated(), w.index.LastEvent(), w.index.NeedsPruning())
+	if w.index.Truncated() < w.index.Local.LastEvent() || w.index.Splits.NeedsPruning() {
+		p.t.Fatalf("truncated to %d of %d; unpruned: %t", w.index.Truncated(), w.index.Local.LastEvent(),
+			w.index.Splits.NeedsPruning())
 	}
 	w.move()
 	p.both((*twin).listings)

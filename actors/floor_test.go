@@ -103,7 +103,7 @@ func TestLargeStatesBelowFloor(t *testing.T) {
 	r.mustDropLog()
 	index, err := r.w.store.OpenIndex(1, 1)
 	r.must(err)
-	if _, state, err := index.Load(persistence.AppendGrain(nil, "", "cart", "b")); err != nil || state.Seq != 0 {
+	if _, state, err := index.Heads.Load(persistence.AppendGrain(nil, "", "cart", "b")); err != nil || state.Seq != 0 {
 		t.Fatalf("the state is stored beside its pinned snapshot: %v", err)
 	}
 	r.restart(cart(2)) // it would fail any replay
@@ -221,7 +221,7 @@ func TestEvictedStateLoadsFromItsHead(t *testing.T) {
 	r.step(actors.Checkpoint{})
 	index, err := r.w.store.OpenIndex(1, 1)
 	r.must(err)
-	_, state, err := index.Load(persistence.AppendGrain(nil, "", "cart", "a"))
+	_, state, err := index.Heads.Load(persistence.AppendGrain(nil, "", "cart", "a"))
 	if err != nil || !state.Inline {
 		t.Fatalf("the head has no state: %v", err)
 	}

@@ -49,18 +49,18 @@ func (ib *inbox) step(now int64, in *Inbound, fx *Effects) error {
 
 // take takes the sends of another shard in.
 func (ib *inbox) take(now int64, in *Inbound, fx *Effects) error {
-	ack := &Ack{From: ib.cfg.Shard, To: in.From, Lineage: in.Lineage, Gave: ib.index.Gave()}
+	ack := &Ack{From: ib.cfg.Shard, To: in.From, Lineage: in.Lineage, Gave: ib.index.Splits.Gave()}
 	if !ib.leading {
-		ack.Refused, ack.Mark = true, ib.index.Inbox(in.Lineage)
+		ack.Refused, ack.Mark = true, ib.index.Inbox.Mark(in.Lineage)
 		fx.Acks = append(fx.Acks, ack)
 		return nil
 	}
 	mark, ok := ib.marks[in.Lineage]
 	if !ok {
-		mark = ib.index.Inbox(in.Lineage)
+		mark = ib.index.Inbox.Mark(in.Lineage)
 	}
 	if mark.Less(in.Previous) || ib.gaveSome(in, mark) || ib.versions.holdsBack(in, mark) {
-		ack.Refused, ack.Mark = true, ib.index.Inbox(in.Lineage) // what is not committed yet may still be lost
+		ack.Refused, ack.Mark = true, ib.index.Inbox.Mark(in.Lineage) // what is not committed yet may still be lost
 		fx.Acks = append(fx.Acks, ack)
 		return nil
 	}

@@ -55,7 +55,7 @@ func (ib *inbox) unanswerable(at asked, stamp int64, fx *Effects) (why string, e
 		return "", nil
 	}
 	grain := persistence.AppendGrain(nil, "", at.kind, at.key)
-	head, err := ib.index.Head(grain)
+	head, err := ib.index.Heads.Get(grain)
 	if err != nil {
 		return "", err
 	}
@@ -75,7 +75,7 @@ func (ib *inbox) unanswerable(at asked, stamp int64, fx *Effects) (why string, e
 	}
 	start := head.Last
 	if head.Seq-at.seq > farBehind && !deleting {
-		_, above, err := ib.index.Snapshots(grain, at.seq)
+		_, above, err := ib.index.Snapshots.BySeq(grain, at.seq)
 		if err != nil {
 			return "", err
 		}
@@ -95,7 +95,7 @@ func (ib *inbox) unanswerable(at asked, stamp int64, fx *Effects) (why string, e
 	}
 	err = persistence.Walk(ib.proposals.fetch, start, "", at.kind, []byte(at.key), visit)
 	if archived(err) {
-		if event, _, err = ib.index.Outcome(grain, at.seq); err == nil && event == nil {
+		if event, _, err = ib.index.Receipts.Outcome(grain, at.seq); err == nil && event == nil {
 			return "the event's turn did not defer its reply, or is older than the deduplication window", nil
 		}
 	}
@@ -113,7 +113,7 @@ func (ib *inbox) unanswerable(at asked, stamp int64, fx *Effects) (why string, e
 	case event.Time < ib.time-ib.idWindow:
 		return "the event is older than the deduplication window, so its reply can no longer be requested", nil
 	}
-	if _, _, ok, err := ib.index.Reply(grain, at.seq, event.Time, ib.time); err != nil || ok {
+	if _, _, ok, err := ib.index.Replies.Find(grain, at.seq, event.Time, ib.time); err != nil || ok {
 		return before, err
 	}
 	return "", nil

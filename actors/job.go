@@ -97,7 +97,7 @@ type Extent struct {
 // Extent returns what the shard holds. It fails while a split is being committed.
 func (s *Shard) Extent() (Extent, error) {
 	e := Extent{Applied: s.index.Place(), Store: s.index.Store()}
-	if e.FirstHash, e.LastHash = s.index.Range(); s.gives != nil {
+	if e.FirstHash, e.LastHash = s.index.Splits.Range(); s.gives != nil {
 		return e, failf(Moved, "the shard is being split")
 	}
 	return e, nil

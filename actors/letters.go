@@ -145,7 +145,7 @@ func (ls *letters) settle(now int64, in *Settle, fx *Effects) {
 	var at persistence.DeadLetter
 	if !ls.settling[in.name()] && !ls.cache.deleting(in.Kind, in.Key) {
 		var err error
-		if at, open, err = ls.index.DeadLetter(in.Kind, in.Key, in.Seq); err != nil {
+		if at, open, err = ls.index.DeadLetters.Get(in.Kind, in.Key, in.Seq); err != nil {
 			failSettle(in, failf(Corrupt, "shard %d: %w", ls.cfg.Shard, err), fx)
 			return
 		}
@@ -269,7 +269,7 @@ func (c *core) letterAt(at persistence.DeadLetter) (rec entry.Record, err error)
 	fail := func(err error) (entry.Record, error) {
 		return rec, failf(Corrupt, "shard %d: %s/%s #%d: %w", c.cfg.Shard, at.Kind, at.Key, at.Seq, err)
 	}
-	d, err := c.index.DeadLetterEntry(at)
+	d, err := c.index.DeadLetters.Entry(at)
 	if err != nil {
 		return fail(err)
 	}

@@ -35,7 +35,7 @@ func (m *migrations) cutSome(now int64, fx *Effects) error {
 		return nil // where much is uncommitted, the next entry that lands brings an Idle with it
 	}
 	m.versions.cuts = slices.DeleteFunc(m.versions.cuts, func(c *cut) bool {
-		eras := m.index.Eras(c.name)
+		eras := m.index.Logic.Eras(c.name)
 		done := c.kind != nil && c.through && len(eras) == 1 &&
 			eras[0].Version == m.versions.running(c.kind).Version // its logic change is committed
 		if done {
@@ -55,7 +55,7 @@ func (m *migrations) cutSome(now int64, fx *Effects) error {
 
 // cutKind goes on with a cut.
 func (m *migrations) cutKind(c *cut, fx *Effects) error {
-	page, err := m.index.List("", c.name, "", c.after, cutKeys)
+	page, err := m.index.Heads.List("", c.name, "", c.after, cutKeys)
 	if err != nil {
 		return fmt.Errorf("shard %d: %w", m.cfg.Shard, err)
 	}

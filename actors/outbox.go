@@ -115,7 +115,7 @@ func (o *outbox) begin(fx *Effects) error {
 		return nil
 	}
 	applied, _ := o.index.Applied()
-	for index := o.index.Outbox() + 1; index <= applied; index++ {
+	for index := o.index.Outbox.Delivered() + 1; index <= applied; index++ {
 		if err := o.read(index, false); err != nil {
 			return err
 		}
@@ -126,7 +126,7 @@ func (o *outbox) begin(fx *Effects) error {
 
 // read takes the sends of one entry of the log; see takeFor.
 func (o *outbox) read(index uint64, again bool) error {
-	term, data, err := o.index.Entry(index)
+	term, data, err := o.index.Entries.Data(index)
 	if err != nil {
 		return fmt.Errorf("outbox: %w", err)
 	}
@@ -138,7 +138,7 @@ func (o *outbox) read(index uint64, again bool) error {
 		return fmt.Errorf("outbox: shard %d index %d: %w", o.cfg.Shard, index, err)
 	}
 	// The read starts at a send, where the previous data entry is not known.
-	slot := journal.Slot{Lineage: o.index.LineageOf(index), Index: index, Term: term, Previous: journal.AnyData}
+	slot := journal.Slot{Lineage: o.index.Splits.LineageOf(index), Index: index, Term: term, Previous: journal.AnyData}
 	if !slot.Fits(&r.Header) {
 		return nil
 	}
@@ -259,12 +259,12 @@ func (o *outbox) ack(a *Ack, now int64) {
 	}
 	// who led this shard before may have sent to that one already; it goes on when this node has heard of it
 	if a.Gave > o.cfg.Shards {
-		o.back(t, after(o.index.Outbox()), now)
+		o.back(t, after(o.index.Outbox.Delivered()), now)
 		return
 	}
 	if a.Refused {
 		// what the stored cursor covers was taken in, whatever the target knows to say
-		floor := after(o.index.Outbox())
+		floor := after(o.index.Outbox.Delivered())
 		if floor.Less(a.Mark) {
 			floor = a.Mark
 		}
@@ -452,7 +452,7 @@ func (o *outbox) tellTakenIn(now int64, fx *Effects) {
 	applied, _ := o.index.Applied()
 	if c := o.cursor(applied); c > o.told {
 		o.told, o.toldAt, fx.TakenIn = c, now, c
-		o.index.RaiseOutbox(c)
+		o.index.Outbox.Raise(c)
 	}
 }
 
@@ -510,7 +510,7 @@ func (s *Shard) TakenIn() uint64 { return s.outbox.takenIn() }
 
 func (o *outbox) takenIn() uint64 {
 	if !o.leading {
-		return o.index.Outbox()
+		return o.index.Outbox.Delivered()
 	}
 	applied, _ := o.index.Applied()
 	return o.cursor(applied)

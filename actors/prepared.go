@@ -34,7 +34,7 @@ func (s *Shard) stepPrepared(now int64, p *Prepared, fx *Effects) error {
 // Retried returns the dead letter that a settlement would run again. It returns false if there is none or it cannot
 // be read; the settlement then reports why.
 func (s *Shard) Retried(in *Settle) (entry.Record, bool) {
-	at, open, err := s.index.DeadLetter(in.Kind, in.Key, in.Seq)
+	at, open, err := s.index.DeadLetters.Get(in.Kind, in.Key, in.Seq)
 	if err != nil || !open {
 		return entry.Record{}, false
 	}

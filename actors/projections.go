@@ -156,7 +156,7 @@ func (x *Projector) project(key string) {
 // step continues the scan, and projects some of the keys that are due.
 func (x *Projector) step() (more bool, _ error) {
 	if len(x.listed) == 0 && !x.listedAll {
-		page, err := x.core.index.List("", x.kind.Name, x.prefix, x.after, projectionPage)
+		page, err := x.core.index.Heads.List("", x.kind.Name, x.prefix, x.after, projectionPage)
 		if err != nil {
 			return false, failf(Corrupt, "shard %d: %w", x.core.cfg.Shard, err)
 		}

@@ -177,7 +177,7 @@ func (p *proposals) fetch(index uint64) (*entry.Directory, error) {
 			return entry.NewDirectory(f.data)
 		}
 	}
-	return p.index.Directory(index)
+	return p.index.Entries.Directory(index)
 }
 
 // proposeAlone proposes a record in an entry of its own, and returns the index.
@@ -195,7 +195,7 @@ func (p *proposals) split(now int64, in Split, fx *Effects) {
 	if _, err := entry.ReadDivision(d.Append(nil)); err != nil || !p.leading || p.gives != nil {
 		return
 	}
-	if first, last := p.index.Range(); p.index.Divided() && (first != d.First || last != d.Last) {
+	if first, last := p.index.Splits.Range(); p.index.Splits.Divided() && (first != d.First || last != d.Last) {
 		return
 	}
 	p.proposeAlone(now, entry.Record{Type: entry.Split, Payload: d.Append(nil)}, fx)

@@ -139,8 +139,8 @@ func (rs *reads) answer(fx *Effects) {
 		case r.Call != nil:
 			err = runCall(rs.shard, r.Call, readMethods, rs.shard)
 		case r.Tail != nil:
-			r.Tail.Expired = rs.index.Expired(r.Tail.Filter)
-			r.Tail.ErasedTombstone = rs.index.ErasedTombstone()
+			r.Tail.Expired = rs.index.Archive.Expired(r.Tail.Filter)
+			r.Tail.ErasedTombstone = rs.index.Archive.ErasedTombstone()
 			if applied <= r.Tail.After {
 				if rs.keepTail(r) {
 					continue
@@ -208,7 +208,7 @@ func (g *Get) Unchanged() bool { return g.Known != nil && *g.Known == g.Revision
 
 // list reads the keys of a kind.
 func (rs *reads) list(l *List) error {
-	found, err := rs.index.List("", l.Kind, l.Prefix, l.After, l.Limit)
+	found, err := rs.index.Heads.List("", l.Kind, l.Prefix, l.After, l.Limit)
 	if err != nil {
 		return failf(Corrupt, "shard %d: %w", rs.cfg.Shard, err)
 	}
@@ -220,7 +220,7 @@ func (rs *reads) list(l *List) error {
 
 // listReminders reads the pending reminders of grains, each with its event.
 func (rs *reads) listReminders(l *Reminders) error {
-	page, err := rs.index.Timers(persistence.TimerRange{Kind: l.Kind, Prefix: l.Prefix, Key: l.Key,
+	page, err := rs.index.Timers.List(persistence.TimerRange{Kind: l.Kind, Prefix: l.Prefix, Key: l.Key,
 		AfterKey: l.AfterKey, AfterID: l.AfterID}, l.Limit+1)
 	if err != nil {
 		return failf(Corrupt, "shard %d: %w", rs.cfg.Shard, err)
@@ -234,7 +234,7 @@ func (rs *reads) listReminders(l *Reminders) error {
 		t := &page[i]
 		_, key := persistence.CutGrain(t.Grain)
 		p := PendingReminder{Key: key, ID: t.ID, Due: t.Due, Every: t.Every}
-		if p.Event, p.Payload, err = rs.index.TimerEvent(t); err != nil {
+		if p.Event, p.Payload, err = rs.index.Timers.Event(t); err != nil {
 			return failf(Corrupt, "%w", err)
 		}
 		size += len(p.Payload)

@@ -36,7 +36,7 @@ func (r *Read) FetchArchive(ctx context.Context) {
 // read starts or continues a read of a grain's records or past state.
 func (hr *historyReader) read(r *Read) (err error) {
 	a := r.archive
-	current := a != nil && !r.NeedsArchive() && !hr.index.Outdated(a.grain, a.err)
+	current := a != nil && !r.NeedsArchive() && !hr.index.Archive.Outdated(a.grain, a.err)
 	switch r.archive = nil; {
 	case current && errors.Is(a.err, persistence.ErrArchiveUnavailable):
 		err = failf(ArchiveUnavailable, "shard %d: %w", hr.cfg.Shard, a.err)

@@ -45,14 +45,14 @@ func (hr *historyReader) fillPage(p *historyPage) (*archiveRead, error) {
 	fail := func(err error) (*archiveRead, error) {
 		return nil, failf(Corrupt, "%s/%s: %w", p.Kind.Name, p.Key, err)
 	}
-	head, err := hr.index.Head(grain)
+	head, err := hr.index.Heads.Get(grain)
 	if err != nil {
 		return fail(err)
 	}
 	f := folder{replayer: hr.replayer, kind: p.Kind, key: []byte(p.Key)}
 	for p.to = min(p.to, head.Seq); p.hasRoom(); {
 		w := p.next(historyWindow)
-		_, above, err := hr.index.Snapshots(grain, w.hi)
+		_, above, err := hr.index.Snapshots.BySeq(grain, w.hi)
 		if err != nil {
 			return fail(err)
 		}
@@ -118,7 +118,7 @@ func (p *historyPage) collect(w *window) func(uint64, []entry.Record) bool {
 
 func (hr *historyReader) addRecords(p *historyPage, records []HistoryRecord) {
 	for _, r := range records {
-		lineage := hr.index.LineageOf(r.Index)
+		lineage := hr.index.Splits.LineageOf(r.Index)
 		if len(p.Records) == 0 {
 			p.Lineage = lineage
 		}
@@ -273,7 +273,7 @@ func (hr *historyReader) pastState(g *Get) (*archiveRead, error) {
 
 // unchangedSince answers with the present state if the grain has no record after the moment.
 func (hr *historyReader) unchangedSince(m persistence.Moment, g *Get) bool {
-	head, err := hr.index.Head(persistence.AppendGrain(nil, "", g.Kind.Name, g.Key))
+	head, err := hr.index.Heads.Get(persistence.AppendGrain(nil, "", g.Kind.Name, g.Key))
 	now := *g
 	if err != nil || !m.Includes(head.Seq, head.Time) || hr.cache.getNow(&now) != nil || now.Position.Index != head.Last {
 		return false

@@ -53,7 +53,7 @@ func (l *DeadLetter) fromHistory(h *History) error {
 func (hr *historyReader) readLetters(l *DeadLetters) (err error) {
 	l.Lineage = hr.index.Lineage()
 	if l.Read == nil {
-		if l.Found, err = hr.index.DeadLetters(l.Kind, l.Prefix, l.After, l.Limit); err != nil {
+		if l.Found, err = hr.index.DeadLetters.List(l.Kind, l.Prefix, l.After, l.Limit); err != nil {
 			return failf(Corrupt, "shard %d: %w", hr.cfg.Shard, err)
 		}
 		return nil
@@ -76,26 +76,26 @@ func (hr *historyReader) readLetters(l *DeadLetters) (err error) {
 // letterInLog reads one dead letter, and how it was settled, without the archive.
 func (hr *historyReader) letterInLog(l *DeadLetter) error {
 	l.Lineage = hr.index.Lineage()
-	at, open, err := hr.index.DeadLetter(l.Kind, l.Key, l.Seq)
+	at, open, err := hr.index.DeadLetters.Get(l.Kind, l.Key, l.Seq)
 	if err != nil {
 		return failf(Corrupt, "shard %d: %w", hr.cfg.Shard, err)
 	}
 	if open {
 		rec, err := hr.letterAt(at)
-		l.Record, l.Open, l.Lineage = HistoryRecord{at.Index, rec}, true, hr.index.LineageOf(at.Index)
+		l.Record, l.Open, l.Lineage = HistoryRecord{at.Index, rec}, true, hr.index.Splits.LineageOf(at.Index)
 		return err
 	}
 	grain := persistence.AppendGrain(nil, "", l.Kind, l.Key)
 	f := folder{replayer: hr.replayer, kind: &grains.Definition{Name: l.Kind}, key: []byte(l.Key),
-		fetch: hr.index.Directory}
-	head, err := hr.index.Head(grain)
+		fetch: hr.index.Entries.Directory}
+	head, err := hr.index.Heads.Get(grain)
 	if err != nil {
 		return f.fail(err)
 	}
 	if l.Seq == 0 || l.Seq > head.Seq {
 		return failf(NotFound, "%s/%s has %s; #%d does not exist", l.Kind, l.Key, recordCount(head.Seq), l.Seq)
 	}
-	_, above, err := hr.index.Snapshots(grain, l.Seq)
+	_, above, err := hr.index.Snapshots.BySeq(grain, l.Seq)
 	if err != nil {
 		return f.fail(err)
 	}
@@ -117,7 +117,7 @@ func (hr *historyReader) letterInLog(l *DeadLetter) error {
 		}
 		return failf(NotFound, "%s/%s #%d is not a dead letter: its event was %s", l.Kind, l.Key, l.Seq, became)
 	}
-	l.Record, l.Lineage = tail[0], hr.index.LineageOf(tail[0].Index)
+	l.Record, l.Lineage = tail[0], hr.index.Splits.LineageOf(tail[0].Index)
 	if err := hr.readSettlement(l, head); err != nil {
 		return f.fail(err)
 	}
@@ -145,7 +145,7 @@ func (hr *historyReader) readSettlement(l *DeadLetter, head persistence.Head) er
 		all = n < searched
 		return l.Settled == "" && all && index > l.Record.Index
 	}
-	err := persistence.Walk(hr.index.Directory, head.Last, "", l.Kind, []byte(l.Key), visit)
+	err := persistence.Walk(hr.index.Entries.Directory, head.Last, "", l.Kind, []byte(l.Key), visit)
 	if err == nil && l.Settled == "" && all {
 		l.Settled = dropped
 	}

@@ -112,14 +112,14 @@ func (s *scanner) list(q *StateScan) (err error) {
 		q.Limit = min(q.Limit, contendedScanGrains)
 	}
 	if q.To != q.From+"\x00" {
-		if q.listed, err = s.index.List("", q.Kind, "", q.From, q.Limit); err != nil {
+		if q.listed, err = s.index.Heads.List("", q.Kind, "", q.From, q.Limit); err != nil {
 			return err
 		}
 	}
 	if n := len(q.listed); n == q.Limit {
 		q.Next = q.listed[n-1].Key + "\x00"
 	}
-	if grain := persistence.AppendGrain(nil, "", q.Kind, q.From); q.From != "" && s.index.Owns(grain) {
+	if grain := persistence.AppendGrain(nil, "", q.Kind, q.From); q.From != "" && s.index.Splits.Owns(grain) {
 		q.listed = slices.Insert(q.listed, 0, persistence.Listed{Key: q.From}) // List starts after it
 	}
 	beyond := func(g persistence.Listed) bool { return q.To != "" && g.Key >= q.To }
@@ -162,7 +162,7 @@ func (s *scanner) scanGrain(q *StateScan, key string) error {
 	a := s.cache.grains[q.Kind][key]
 	if a == nil {
 		s.keyBuf = persistence.AppendGrain(s.keyBuf[:0], "", q.Kind, key)
-		head, stored, err := s.index.Load(s.keyBuf)
+		head, stored, err := s.index.Heads.Load(s.keyBuf)
 		switch {
 		case err != nil || head.Seq == 0:
 			return err
@@ -227,7 +227,7 @@ func (q *StateScan) fetch(ctx context.Context) error {
 func (s *scanner) scanArchived(q *StateScan) error {
 	for len(q.archived) > 0 && q.factor*q.cost < scanStepCost {
 		p := q.archived[0]
-		if s.index.Outdated(p.grain, q.fault) {
+		if s.index.Archive.Outdated(p.grain, q.fault) {
 			return failf(ArchiveUnavailable, "retention rewrote history during the read")
 		} else if q.fault != nil {
 			return q.fault

@@ -54,10 +54,10 @@ type claim struct {
 
 // tick looks whether any may be due. Where none is, it costs nothing.
 func (r *reminders) tick(now int64) {
-	if !r.leading || r.due && r.skipped || r.index.NextDue() > r.clock(now) {
+	if !r.leading || r.due && r.skipped || r.index.Timers.NextDue() > r.clock(now) {
 		return // a scan that kept restarting might never get past the skipped reminders
 	}
-	earliest := r.index.TakeEarliestSet()
+	earliest := r.index.Timers.TakeEarliestSet()
 	switch {
 	case !r.skipped || r.rescan:
 		r.behind, r.skipped, r.rescan = nil, false, false
@@ -76,7 +76,7 @@ func (r *reminders) fireSome(now int64, fx *Effects) error {
 	if r.full() {
 		return nil // the next entry that lands brings an Idle with it, and so does the next tick
 	}
-	page, err := r.index.Due(r.clock(now), r.behind, fireReminders)
+	page, err := r.index.Timers.Due(r.clock(now), r.behind, fireReminders)
 	if err != nil {
 		return fmt.Errorf("reminders: %w", err)
 	}
@@ -118,7 +118,7 @@ func (r *reminders) fire(now int64, t *persistence.Timer, fx *Effects) error {
 			return nil
 		}
 	}
-	event, payload, err := r.index.TimerEvent(t)
+	event, payload, err := r.index.Timers.Event(t)
 	if err != nil {
 		r.holdBack(t, err, fx)
 		return nil

@@ -92,7 +92,7 @@ func (f *folder) rerun(kind *grains.Definition, state proto.Message, r *HistoryR
 	if err != nil { // the checksum of the entry matched, so the message definition changed
 		return out, failf(LogicMissing, "the event can no longer be decoded: %w", err)
 	}
-	out = f.replayer.runWatched(e, rerun.Input(f.replayer.index.LineageOf(r.Index), &r.Record), state, msg)
+	out = f.replayer.runWatched(e, rerun.Input(f.replayer.index.Splits.LineageOf(r.Index), &r.Record), state, msg)
 	if out.Err != nil {
 		return out, failf(LogicMissing, "%s now fails (%.400s): %s", r.Event, out.Err.Error(), versionAdvice)
 	}

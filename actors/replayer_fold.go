@@ -126,7 +126,7 @@ func (f *folder) collect(index, from, to uint64, all bool) ([]HistoryRecord, err
 // walkLog is [persistence.Walk] above the floor. If the walk reaches the floor, it returns the rest of the history.
 func (f *folder) walkLog(start uint64, fn func(uint64, []entry.Record) bool) (*persistence.ArchivedGrain, error) {
 	x, reached := f.replayer.index, start
-	fetch := x.GrainFetch(persistence.AppendGrain(nil, "", f.kind.Name, f.key))
+	fetch := x.Pins.GrainFetch(persistence.AppendGrain(nil, "", f.kind.Name, f.key))
 	err := persistence.Walk(func(index uint64) (*entry.Directory, error) {
 		if reached = index; f.replayer.belowFloor(index) {
 			return nil, persistence.ErrBelowFloor // what is pinned there is only a part of the history
@@ -134,7 +134,7 @@ func (f *folder) walkLog(start uint64, fn func(uint64, []entry.Record) bool) (*p
 		return fetch(index)
 	}, start, "", f.kind.Name, f.key, fn)
 	if errors.Is(err, persistence.ErrBelowFloor) {
-		return x.Archived(f.kind.Name, f.key, reached)
+		return x.Archive.Grain(f.kind.Name, f.key, reached)
 	}
 	return nil, err
 }

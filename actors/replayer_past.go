@@ -54,7 +54,7 @@ func (rp *replayer) getPast(g *Get) error {
 func (rp *replayer) collectPast(g *Get) (*past, *persistence.ArchivedGrain, error) {
 	grain := persistence.AppendGrain(nil, "", g.Kind.Name, g.Key)
 	f := folder{replayer: rp, kind: g.Kind, key: []byte(g.Key)}
-	head, err := rp.index.Head(grain)
+	head, err := rp.index.Heads.Get(grain)
 	if err != nil {
 		return nil, nil, f.fail(err)
 	}
@@ -66,14 +66,14 @@ func (rp *replayer) collectPast(g *Get) (*past, *persistence.ArchivedGrain, erro
 	p.moment = persistence.Moment{Seq: p.next, Time: math.MaxInt64}
 	var below, above persistence.SnapshotPointer
 	if g.AtSeq != 0 || head.Time <= g.AtTime {
-		below, above, err = rp.index.Snapshots(grain, p.next)
+		below, above, err = rp.index.Snapshots.BySeq(grain, p.next)
 	} else {
 		p.moment.Time = g.AtTime
-		below, above, err = rp.index.SnapshotsByTime(grain, g.AtTime)
+		below, above, err = rp.index.Snapshots.ByTime(grain, g.AtTime)
 	}
 	if err == nil && below.Index != 0 {
 		var state []byte
-		p.snapshot.Record, state, err = persistence.ReadSnapshot(rp.index.GrainFetch(grain), below)
+		p.snapshot.Record, state, err = persistence.ReadSnapshot(rp.index.Pins.GrainFetch(grain), below)
 		p.snapshot.Index, p.snapshot.Payload = below.Index, state
 	}
 	if err != nil && !errors.Is(err, persistence.ErrBelowFloor) {
@@ -196,7 +196,8 @@ func (rp *replayer) replayPast(p *past) error {
 	}
 	g.State, g.Seq, g.Time = append([]byte(nil), data...), p.last.Seq, p.last.Time
 	if g.Seq != 0 {
-		g.Position = entry.Position{Lineage: rp.index.LineageOf(p.last.Index), Index: p.last.Index, Ordinal: p.last.Ordinal}
+		g.Position = entry.Position{Lineage: rp.index.Splits.LineageOf(p.last.Index), Index: p.last.Index,
+			Ordinal: p.last.Ordinal}
 	}
 	return nil
 }

@@ -112,7 +112,7 @@ func (s *Shard) Step(now int64, input any, fx *Effects) error {
 		s.outbox.ack(in, now)
 	case TakenIn:
 		if !s.leading {
-			s.index.RaiseOutbox(in.Index)
+			s.index.Outbox.Raise(in.Index)
 		}
 	case Idle:
 		return s.stepIdle(now, in, fx)
@@ -158,7 +158,7 @@ func (s *Shard) stepIdle(now int64, in Idle, fx *Effects) error {
 		return err
 	}
 	fx.Again = s.cache.passivate() || fx.Again
-	fx.Again = s.index.LearnIDs() || fx.Again
+	fx.Again = s.index.IDs.Learn() || fx.Again
 	if in.Hold {
 		s.Hurry()
 	}

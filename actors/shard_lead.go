@@ -58,7 +58,7 @@ func (s *Shard) begin(fx *Effects) error {
 	fx.Leading = true
 	s.audit.checkHandlers()
 	s.cache.loadSuspects()
-	if _, split, made := s.index.Parent(); made && s.index.Outbox() <= split {
+	if _, split, made := s.index.Splits.Parent(); made && s.index.Outbox.Delivered() <= split {
 		s.outbox.held = split
 	}
 	return s.outbox.begin(fx)
@@ -72,7 +72,7 @@ func (s *Shard) lose(fx *Effects) {
 			refuse(b, Unavailable, "the shard lost its leader before the events were committed", fx)
 		}
 		for _, a := range f.acks {
-			a.Refused, a.Mark = true, s.index.Inbox(a.Lineage)
+			a.Refused, a.Mark = true, s.index.Inbox.Mark(a.Lineage)
 			fx.Acks = append(fx.Acks, a)
 		}
 		loseSettles(&f, fx)

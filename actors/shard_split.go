@@ -63,6 +63,6 @@ func (s *Shard) halved(d entry.Division, index uint64, fx *Effects) error {
 // Waits tells whether this shard, which leads, was made by a split and holds its sends back until [Deliver]: until those that
 // the shard From sent up to an index are taken in.
 func (s *Shard) Waits() (from, upto uint64, waits bool) {
-	from, upto, _ = s.index.Parent()
+	from, upto, _ = s.index.Splits.Parent()
 	return from, upto, s.leading && s.outbox.held != 0
 }

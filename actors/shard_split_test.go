@@ -90,7 +90,7 @@ func (w *world) planSplit(r *replica, middle uint64) {
 		if len(w.shards)+len(w.planned) > 5 {
 			return
 		}
-		first, last := r.index.Range()
+		first, last := r.index.Splits.Range()
 		d = entry.Division{First: first, Middle: middle, Last: last}
 		if d.Middle <= first || d.Middle > last {
 			d.Middle = first + (last-first)/2 + 1
@@ -123,7 +123,8 @@ func (w *world) reroute() (some bool) {
 // release lets shards send that wait for the one that they were made of.
 func (w *world) release() (some bool) {
 	for _, r := range w.shards {
-		if from, upto, waits := r.shard.Waits(); waits && r.failed == nil && w.shards[from-1].index.Outbox() >= upto {
+		if from, upto, waits := r.shard.Waits(); waits && r.failed == nil &&
+			w.shards[from-1].index.Outbox.Delivered() >= upto {
 			r.step(actors.Deliver{})
 			some = true
 		}
@@ -260,7 +261,7 @@ func TestSplit(t *testing.T) {
 		t.Fatal(n)
 	}
 	for _, r := range w.shards {
-		if first, last := r.index.Range(); r.id == 1 && last != 1<<63-1 || r.id == 3 && (first != 1<<63 || last != math.MaxUint64) {
+		if first, last := r.index.Splits.Range(); r.id == 1 && last != 1<<63-1 || r.id == 3 && (first != 1<<63 || last != math.MaxUint64) {
 			t.Fatalf("shard %d has the hashes from %x to %x", r.id, first, last)
 		}
 	}

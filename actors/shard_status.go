@@ -16,8 +16,8 @@ type JournalEnd struct {
 
 // JournalEnd returns how far the journal is applied.
 func (s *Shard) JournalEnd() JournalEnd {
-	end := JournalEnd{Shard: s.cfg.Shard, Index: s.Applied(), Time: s.index.LastTime(), NewestChild: s.index.Gave()}
-	end.Parent, end.SplitIndex, _ = s.index.Parent()
+	end := JournalEnd{Shard: s.cfg.Shard, Index: s.Applied(), Time: s.index.LastTime(), NewestChild: s.index.Splits.Gave()}
+	end.Parent, end.SplitIndex, _ = s.index.Splits.Parent()
 	return end
 }
 
@@ -79,7 +79,7 @@ func (s *Shard) Quiet() bool {
 // Awake tells whether the shard has something to do by the clock before long: sends under way, or a reminder that is due.
 func (s *Shard) Awake(now int64) bool {
 	return s.leading && (!s.outbox.quiet() || s.proposals.builder.Len() > 0 || s.reminders.due || s.reminders.flying > 0 ||
-		s.index.NextDue() <= s.clock(now)+slumber)
+		s.index.Timers.NextDue() <= s.clock(now)+slumber)
 }
 
 // Activations is the number of grains in memory, and their estimated size in bytes.
@@ -88,4 +88,4 @@ func (s *Shard) Activations() (n int, bytes int64) {
 }
 
 // OpenDeadLetters is the number of committed dead letters that nobody retried or dropped.
-func (s *Shard) OpenDeadLetters() int { return s.index.OpenDeadLetters() }
+func (s *Shard) OpenDeadLetters() int { return s.index.DeadLetters.Count() }

@@ -27,10 +27,10 @@ func TestStatelessKindGainsState(t *testing.T) {
 	index, err := r.w.store.OpenIndex(1, 1)
 	r.must(err)
 	grain := persistence.AppendGrain(nil, "", "cart", "a")
-	if head, state, err := index.Load(grain); err != nil || head.Seq != 264 || state.Seq != 0 {
+	if head, state, err := index.Heads.Load(grain); err != nil || head.Seq != 264 || state.Seq != 0 {
 		t.Fatalf("head %+v, stored state %+v, error %v", head, state, err)
 	}
-	if _, above, err := index.Snapshots(grain, 100); err != nil || above.Seq != 256 {
+	if _, above, err := index.Snapshots.BySeq(grain, 100); err != nil || above.Seq != 256 {
 		t.Fatalf("seek point %+v, error %v", above, err)
 	}
 

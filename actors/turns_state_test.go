@@ -15,7 +15,7 @@ func (r *replica) onDisk(t *testing.T, key string) (persistence.Head, persistenc
 	if err != nil {
 		t.Fatal(err)
 	}
-	h, s, err := index.Load(persistence.AppendGrain(nil, "", "book", key))
+	h, s, err := index.Heads.Load(persistence.AppendGrain(nil, "", "book", key))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -206,7 +206,7 @@ func TestLargeStatesAreStoredLessOften(t *testing.T) {
 		r.step(actors.Checkpoint{})
 		index, err := r.w.store.OpenIndex(1, 1)
 		r.must(err)
-		_, state, err := index.Load(persistence.AppendGrain(nil, "", "cart", key))
+		_, state, err := index.Heads.Load(persistence.AppendGrain(nil, "", "cart", key))
 		r.must(err)
 		return state.Seq
 	}

@@ -99,7 +99,7 @@ func (w *twin) restart() {
 }
 
 func (w *twin) route(kind string, key []byte) uint64 {
-	if w.index.Owns(persistence.AppendGrain(nil, "", kind, key)) {
+	if w.index.Splits.Owns(persistence.AppendGrain(nil, "", kind, key)) {
 		return w.id
 	}
 	return elsewhere

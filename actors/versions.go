@@ -35,7 +35,7 @@ func (v *versions) choose() (unfit *Unfit) {
 	v.pinned = map[string]*grains.Definition{}
 	for _, kind := range v.cfg.Catalog.Kinds() {
 		version := v.cfg.Catalog.ActiveVersion(kind)
-		if eras := v.index.Eras(kind.Name); len(eras) > 0 {
+		if eras := v.index.Logic.Eras(kind.Name); len(eras) > 0 {
 			version = max(version, eras[len(eras)-1].Version)
 		}
 		v.pin(kind, kind.AtLeast(max(version, v.oldestRunnable(kind.Name))))

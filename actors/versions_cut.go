@@ -75,8 +75,8 @@ func (u *Unfit) Error() string {
 // have is retired: nothing of it runs here. But while it is cut, its grains have to be told apart.
 func (v *versions) planCuts() (cuts []*cut) {
 	applied, _ := v.index.Applied()
-	for _, name := range v.index.Kinds() {
-		eras := v.index.Eras(name)
+	for _, name := range v.index.Logic.Kinds() {
+		eras := v.index.Logic.Eras(name)
 		last := eras[len(eras)-1]
 		kind, known := v.cfg.Catalog.Kind(name)
 		if len(eras) == 1 && (!known || last.Version == v.running(kind).Version) {
@@ -101,7 +101,7 @@ func (v *versions) planCuts() (cuts []*cut) {
 
 // count looks at some grains of a kind.
 func (v *versions) count(c *cut) error {
-	page, err := v.index.List("", c.name, "", c.after, cutKeys)
+	page, err := v.index.Heads.List("", c.name, "", c.after, cutKeys)
 	if err != nil {
 		return fmt.Errorf("shard %d: %w", v.cfg.Shard, err)
 	}
@@ -145,7 +145,7 @@ func (v *versions) hasTail(kind string, g persistence.Listed) (bool, error) {
 		return false, nil
 	}
 	v.keyBuf = persistence.AppendGrain(v.keyBuf[:0], "", kind, g.Key)
-	snapshot, _, err := v.index.Snapshots(v.keyBuf, g.Seq)
+	snapshot, _, err := v.index.Snapshots.BySeq(v.keyBuf, g.Seq)
 	if err != nil {
 		return false, fmt.Errorf("shard %d: %s/%s: %w", v.cfg.Shard, kind, g.Key, err)
 	}
@@ -190,7 +190,7 @@ func (v *versions) cutting(kind string) bool {
 			return true
 		}
 	}
-	return v.index.Raised(kind)
+	return v.index.Logic.Raised(kind)
 }
 
 // absent is what callers are told by a shard that does not lead.

@@ -116,10 +116,10 @@ func (w *warmer) take(now int64, states []SharedState) {
 		name, key := persistence.CutGrain(string(shared.Grain))
 		kind, ok := w.cfg.Catalog.Kind(name)
 		state, err := persistence.DecodeState(shared.State)
-		if !ok || err != nil || w.cache.grains[name][key] != nil || !w.index.Owns(shared.Grain) {
+		if !ok || err != nil || w.cache.grains[name][key] != nil || !w.index.Splits.Owns(shared.Grain) {
 			continue
 		}
-		if through, err := w.index.ErasedThrough(shared.Grain); err != nil || through != 0 {
+		if through, err := w.index.Erasures.Through(shared.Grain); err != nil || through != 0 {
 			continue // the state may be that of the deleted grain
 		}
 		if a, err := w.cache.load(kind, key, &state); err == nil {

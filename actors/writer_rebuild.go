@@ -107,7 +107,8 @@ func (w Writer) catchUp(a *activation, r Rebuilt, records *uint64) ([]byte, erro
 	var log undo.Log
 	for i := 0; i < len(tail) && err == nil; i++ {
 		if record := &tail[i]; rerun.IsEvent(&record.Record) {
-			_, err = rerun.Apply(s.replayer.runWatched, kind, state, &log, s.index.LineageOf(record.Index), &record.Record)
+			_, err = rerun.Apply(s.replayer.runWatched, kind, state, &log, s.index.Splits.LineageOf(record.Index),
+				&record.Record)
 		}
 	}
 	if err != nil {

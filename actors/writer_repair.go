@@ -170,13 +170,13 @@ func (f *folder) lastGood(a *activation, stored bool) (persistence.State, error)
 		_, err := f.replayer.codec.decodeState(f.kind, base.Data)
 		return err == nil && base.Logic <= f.kind.Version
 	}
-	_, saved, err := index.Load(grain)
+	_, saved, err := index.Heads.Load(grain)
 	if err != nil {
 		return saved, f.fail(err)
 	}
 	stored = stored && saved.Seq <= a.seq && decodes(saved)
 	for seq := a.seq; ; {
-		at, _, err := index.Snapshots(grain, seq)
+		at, _, err := index.Snapshots.BySeq(grain, seq)
 		if err != nil {
 			return saved, f.fail(err)
 		}

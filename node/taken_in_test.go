@@ -19,7 +19,7 @@ func followersKnowWhatWasTakenIn(t *testing.T, c *three) {
 					t.Fatal(err)
 				}
 				if leader, ok := p.node.dir.Leader(r.Shard); ok && leader != p.node.engine.Node {
-					all[fmt.Sprintf("shard %d on node %d", r.Shard, p.node.engine.Node)] = index.Outbox()
+					all[fmt.Sprintf("shard %d on node %d", r.Shard, p.node.engine.Node)] = index.Outbox.Delivered()
 				}
 			}
 		}

@@ -15,7 +15,7 @@ import (
 )
 
 // ArchivedGrain reads the part of a grain's history that lies below the floor. It uses only the archive, so it may run
-// on any goroutine. Its results count only if [Index.Outdated] is false afterwards.
+// on any goroutine. Its results count only if [Archive.Outdated] is false afterwards.
 type ArchivedGrain struct {
 	store    *Store
 	manifest Manifest
@@ -26,18 +26,18 @@ type ArchivedGrain struct {
 	deleted  uint64 // records up to this index belong to a deleted grain of the same name
 }
 
-// Archived returns a grain's history from the entry at an index backwards.
-func (x *Index) Archived(kind string, key []byte, index uint64) (*ArchivedGrain, error) {
+// Grain returns a grain's history from the entry at an index backwards.
+func (x *Archive) Grain(kind string, key []byte, index uint64) (*ArchivedGrain, error) {
 	name := AppendGrain(nil, "", kind, key)
-	deleted, err := x.ErasedThrough(name)
+	deleted, err := x.erasures.Through(name)
 	return &ArchivedGrain{x.store, x.Manifest(), kind, key, name, index, deleted}, err
 }
 
 // Outdated reports whether a read of g, which ended with err, must start over: the grain may have been deleted since,
 // or the read failed on a segment that has been replaced.
-func (x *Index) Outdated(g *ArchivedGrain, err error) bool {
+func (x *Archive) Outdated(g *ArchivedGrain, err error) bool {
 	m := x.Manifest()
-	deleted, lookup := x.ErasedThrough(g.name)
+	deleted, lookup := x.erasures.Through(g.name)
 	return lookup != nil || deleted != g.deleted || m.ErasedThrough != g.manifest.ErasedThrough ||
 		superseded(err, m.Segments)
 }

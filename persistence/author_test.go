@@ -62,7 +62,7 @@ func (a *author) put(t *rapid.T, x *Index) {
 	}
 	size := rapid.SampledFrom([]int{0, 1, 100, inlineBytes, inlineBytes + 1}).Draw(t, "size")
 	s.Data = bytes.Repeat([]byte{byte(s.Seq)}, size)
-	inline := x.PutState([]byte(key), g.head, s, true)
+	inline := x.Heads.PutState([]byte(key), g.head, s, true)
 	if want := s.Seq == g.head.Seq && size <= inlineBytes; inline != want {
 		t.Fatalf("a state of %d bytes and seq %d goes into a head of seq %d: %t", size, s.Seq, g.head.Seq, inline)
 	}
@@ -227,19 +227,19 @@ func (a *author) record(t *rapid.T, b *entry.Builder) {
 // compare asks an index for all that its author knows.
 func (a *author) compare(x *Index) {
 	a.t.Helper()
-	if eras := x.Eras("k"); !slices.Equal(eras, a.eras) || x.Raised("k") != (a.raised || len(a.eras) > 1) {
-		a.t.Fatalf("the eras are %v, raised: %t; want %v, %t", eras, x.Raised("k"), a.eras, a.raised)
+	if eras := x.Logic.Eras("k"); !slices.Equal(eras, a.eras) || x.Logic.Raised("k") != (a.raised || len(a.eras) > 1) {
+		a.t.Fatalf("the eras are %v, raised: %t; want %v, %t", eras, x.Logic.Raised("k"), a.eras, a.raised)
 	}
 	var want []Listed
 	for key, g := range a.grains {
-		if h, err := x.Head([]byte(key)); err != nil || h != g.head {
+		if h, err := x.Heads.Get([]byte(key)); err != nil || h != g.head {
 			a.t.Fatalf("head of %q: %+v %v, want %+v", key, h, err, g.head)
 		}
 		state := g.state
 		if g.inline.Seq != 0 {
 			state = g.inline
 		}
-		if h, s, err := x.Load([]byte(key)); err != nil || h != g.head || !same(s, state) {
+		if h, s, err := x.Heads.Load([]byte(key)); err != nil || h != g.head || !same(s, state) {
 			a.t.Fatalf("%q is loaded as %+v %+v %v, want %+v %+v", key, h, s, err, g.head, state)
 		}
 		for seq := uint64(0); seq <= g.head.Seq+1; seq++ {
@@ -251,7 +251,7 @@ func (a *author) compare(x *Index) {
 					above = p
 				}
 			}
-			if b, o, err := x.Snapshots([]byte(key), seq); err != nil || b != below || o != above {
+			if b, o, err := x.Snapshots.BySeq([]byte(key), seq); err != nil || b != below || o != above {
 				a.t.Fatalf("snapshots of %q around %d: %+v %+v %v, want %+v %+v", key, seq, b, o, err, below, above)
 			}
 		}
@@ -265,7 +265,7 @@ func (a *author) compare(x *Index) {
 						above = q
 					}
 				}
-				if b, o, err := x.SnapshotsByTime([]byte(key), at); err != nil || b != below || o != above {
+				if b, o, err := x.Snapshots.ByTime([]byte(key), at); err != nil || b != below || o != above {
 					a.t.Fatalf("snapshots of %q around time %d: %+v %+v %v, want %+v %+v", key, at, b, o, err, below, above)
 				}
 			}
@@ -282,25 +282,25 @@ func (a *author) compare(x *Index) {
 						w = append(w, l)
 					}
 				}
-				if got, err := x.List("", "k", prefix, after, limit); err != nil || !slices.Equal(got, w) {
+				if got, err := x.Heads.List("", "k", prefix, after, limit); err != nil || !slices.Equal(got, w) {
 					a.t.Fatalf("list of %q behind %q: %v %v, want %v", prefix, after, got, err, w)
 				}
 			}
 		}
 	}
 	for id, p := range a.producers {
-		got, err := x.Producer(id)
+		got, err := x.Producers.Get(id)
 		if err != nil || got == nil || got.Epoch != p.Epoch || got.Watermark != p.Watermark || got.Time != p.Time || !slices.Equal(got.Recent, p.Recent) {
 			a.t.Fatalf("producer %q: %+v %v, want %+v", id, got, err, p)
 		}
 	}
 	for _, id := range []string{"p", "q", "nobody"} {
-		if got, err := x.Producer(id); a.producers[id] == nil && (got != nil || err != nil) {
+		if got, err := x.Producers.Get(id); a.producers[id] == nil && (got != nil || err != nil) {
 			a.t.Fatalf("producer %q: %+v %v, want none", id, got, err)
 		}
 	}
 	for lineage, m := range a.inbox {
-		if got := x.Inbox(lineage); got != m {
+		if got := x.Inbox.Mark(lineage); got != m {
 			a.t.Fatalf("inbox %d: %v, want %v", lineage, got, m)
 		}
 	}
@@ -308,7 +308,7 @@ func (a *author) compare(x *Index) {
 	for name, k := range a.ids {
 		parts := strings.Split(name, "\x00")
 		hash := IDHash([]byte(strings.Join(parts[:3], "\x00")), parts[3], parts[4])
-		got, ok, err := x.ID(hash, now-idWindow, now)
+		got, ok, err := x.IDs.Find(hash, now-idWindow, now)
 		if known := k.Time >= now-idWindow; err != nil || ok != known || known && got != k {
 			a.t.Fatalf("id %q: %+v %t %v, want %+v %t", name, got, ok, err, k, known)
 		}

@@ -160,7 +160,7 @@ func (c *Clone) some(upto uint64) error {
 		return fmt.Errorf("index %d: %w: not in the log", x.at.index+1, entry.ErrCorrupt)
 	}
 	x.set(key(c.to, keyHard), appendUvs(nil, x.at.term, 0, x.at.index))
-	if err := x.Checkpoint(x.outbox, 0); err != nil { // behind the entries: a crash never leaves it without them
+	if err := x.Checkpoint(x.Outbox.delivered, 0); err != nil { // behind the entries: a crash never leaves it without them
 		return err
 	}
 	if c.Born() {

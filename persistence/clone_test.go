@@ -47,15 +47,15 @@ type view struct {
 func look(t failer, x *Index) (v view) {
 	t.Helper()
 	var errs [4]error
-	v.grains, errs[0] = x.List("", "k", "", "", 1000)
-	v.timers, errs[1] = x.Timers(TimerRange{Kind: "k"}, 1000)
-	v.due, errs[2] = x.Due(math.MaxInt64, nil, 1000)
-	v.letters, errs[3] = x.DeadLetters("", "", DeadLetter{}, 1000)
+	v.grains, errs[0] = x.Heads.List("", "k", "", "", 1000)
+	v.timers, errs[1] = x.Timers.List(TimerRange{Kind: "k"}, 1000)
+	v.due, errs[2] = x.Timers.Due(math.MaxInt64, nil, 1000)
+	v.letters, errs[3] = x.DeadLetters.List("", "", DeadLetter{}, 1000)
 	if err := errors.Join(errs[:]...); err != nil {
 		t.Fatal(err)
 	}
-	if x.OpenDeadLetters() != len(v.letters) {
-		t.Fatalf("%d dead letters are counted, %d listed", x.OpenDeadLetters(), len(v.letters))
+	if x.DeadLetters.Count() != len(v.letters) {
+		t.Fatalf("%d dead letters are counted, %d listed", x.DeadLetters.Count(), len(v.letters))
 	}
 	return v
 }
@@ -170,16 +170,17 @@ func TestClone(t *testing.T) {
 		if !got.equal(want) {
 			t.Fatalf("the lower half shows\n%+v\nwant\n%+v", got, want)
 		}
-		if upper.Lineage() != 3 || x.Lineage() != 1 || upper.Outbox() != at {
-			t.Fatalf("lineages %d and %d, sends of the upper half taken in up to %d of %d", x.Lineage(), upper.Lineage(), upper.Outbox(), at)
+		if upper.Lineage() != 3 || x.Lineage() != 1 || upper.Outbox.Delivered() != at {
+			t.Fatalf("lineages %d and %d, sends of the upper half taken in up to %d of %d", x.Lineage(), upper.Lineage(), upper.Outbox.Delivered(), at)
 		}
 		for lineage, m := range a.inbox {
-			if upper.Inbox(lineage) != m {
-				t.Fatalf("inbox %d: %v, want %v", lineage, upper.Inbox(lineage), m)
+			if upper.Inbox.Mark(lineage) != m {
+				t.Fatalf("inbox %d: %v, want %v", lineage, upper.Inbox.Mark(lineage), m)
 			}
 		}
 		for id, p := range a.producers {
-			if got, err := upper.Producer(id); err != nil || got == nil || got.Watermark != p.Watermark || got.Epoch != p.Epoch {
+			got, err := upper.Producers.Get(id)
+			if err != nil || got == nil || got.Watermark != p.Watermark || got.Epoch != p.Epoch {
 				t.Fatalf("producer %q: %+v %v, want %+v", id, got, err, p)
 			}
 		}

@@ -47,7 +47,7 @@ func (e *ExpiredError) Error() string {
 }
 
 // Expired returns the last index at which retention removed something that the filter wants, or 0.
-func (x *Index) Expired(f Filter) uint64 { return f.expiredIn(x.Manifest()) }
+func (x *Archive) Expired(f Filter) uint64 { return f.expiredIn(x.Manifest()) }
 
 func (f Filter) expiredIn(m Manifest) uint64 {
 	group := f.Prefix[:strings.IndexByte(f.Prefix, '/')+1] // topics and apps expire separately

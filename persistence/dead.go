@@ -23,6 +23,17 @@ type DeadLetter struct {
 	Time    int64
 }
 
+// DeadLetters is the family of dead keys: the dead letters that no settlement has retried or dropped. The count must
+// cover only the shard's own grains, so a split is followed by recount.
+type DeadLetters struct {
+	*core
+	splits  *Splits
+	entries *Entries
+
+	changed map[string]deadLetter // by grain and seq, as in keys
+	count   int
+}
+
 // deadLetter is what changed about a dead letter since the last checkpoint.
 type deadLetter struct {
 	index   uint64
@@ -36,22 +47,22 @@ func deadName(dst []byte, tenant, kind string, key []byte, seq uint64) []byte {
 	return binary.BigEndian.AppendUint64(append(AppendGrain(dst, tenant, kind, key), 0), seq)
 }
 
-// OpenDeadLetters is the number of dead letters of the shard that nobody retried or dropped.
-func (x *Index) OpenDeadLetters() int { return x.deadOpen }
+// Count is the number of dead letters of the shard that nobody retried or dropped.
+func (x *DeadLetters) Count() int { return x.count }
 
-// died notes a dead letter.
-func (x *Index) died(index uint64, r *entry.Record) {
+// note adds an open dead letter.
+func (x *DeadLetters) note(index uint64, r *entry.Record) {
 	name := deadName(nil, r.Tenant, r.Kind, r.Key, r.Seq)
-	x.dead[string(name)] = deadLetter{index: index, ordinal: r.Ordinal, time: r.Time}
+	x.changed[string(name)] = deadLetter{index: index, ordinal: r.Ordinal, time: r.Time}
 	if x.ownsLetter(name) {
-		x.deadOpen++
+		x.count++
 	}
 }
 
-// settled notes that a dead letter is open no more.
-func (x *Index) settled(r *entry.Record) error {
+// settle notes that a dead letter is open no more.
+func (x *DeadLetters) settle(r *entry.Record) error {
 	name := deadName(nil, r.Tenant, r.Kind, r.Key, r.Seq)
-	_, open, err := x.openLetter(name)
+	_, open, err := x.find(name)
 	if err != nil || !open {
 		return err // one whose entry could not be read when the log was; nothing is lost with it
 	}
@@ -60,10 +71,10 @@ func (x *Index) settled(r *entry.Record) error {
 }
 
 // closeLetter removes an open dead letter.
-func (x *Index) closeLetter(name []byte) {
-	x.dead[string(name)] = deadLetter{settled: true}
+func (x *DeadLetters) closeLetter(name []byte) {
+	x.changed[string(name)] = deadLetter{settled: true}
 	if x.ownsLetter(name) {
-		x.deadOpen--
+		x.count--
 	}
 	if grain, seq, _ := cutDeadName(string(name)); x.floor.Index > 0 {
 		x.remove(pinKey(x.shard, grain, pinDeadLetter, seq))
@@ -71,29 +82,29 @@ func (x *Index) closeLetter(name []byte) {
 }
 
 // ownsLetter tells whether the grain of a dead letter is of the shard.
-func (x *Index) ownsLetter(name []byte) bool {
-	return !x.descent.divided || x.Owns(name[:max(len(name)-9, 0)])
+func (x *DeadLetters) ownsLetter(name []byte) bool {
+	return x.splits.Owns(name[:max(len(name)-9, 0)])
 }
 
-// countDead counts the open dead letters of the shard's own grains.
-func (x *Index) countDead() error {
-	x.deadOpen = 0
-	for name, d := range x.dead {
+// recount counts the open dead letters of the shard's own grains.
+func (x *DeadLetters) recount() error {
+	x.count = 0
+	for name, d := range x.changed {
 		if !d.settled && x.ownsLetter([]byte(name)) {
-			x.deadOpen++
+			x.count++
 		}
 	}
 	return x.scan(append(key(x.shard, keyDead), 0), func(rest, _ []byte) error {
 		name := append([]byte{0}, rest...) // a grain without a tenant
-		if _, newer := x.dead[string(name)]; !newer && x.ownsLetter(name) {
-			x.deadOpen++
+		if _, newer := x.changed[string(name)]; !newer && x.ownsLetter(name) {
+			x.count++
 		}
 		return nil
 	})
 }
 
-func (x *Index) openLetter(name []byte) (d deadLetter, open bool, err error) {
-	if d, ok := x.dead[string(name)]; ok {
+func (x *DeadLetters) find(name []byte) (d deadLetter, open bool, err error) {
+	if d, ok := x.changed[string(name)]; ok {
 		return d, !d.settled, nil
 	}
 	v, err := x.store.get(append(key(x.shard, keyDead), name...))
@@ -113,16 +124,24 @@ func decodeDead(v []byte) (d deadLetter, err error) {
 	return d, nil
 }
 
-// DeadLetter finds an open dead letter of a grain.
-func (x *Index) DeadLetter(kind, key string, seq uint64) (DeadLetter, bool, error) {
-	d, open, err := x.openLetter(deadName(nil, "", kind, []byte(key), seq))
+// Get finds an open dead letter of a grain.
+func (x *DeadLetters) Get(kind, key string, seq uint64) (DeadLetter, bool, error) {
+	d, open, err := x.find(deadName(nil, "", kind, []byte(key), seq))
 	return DeadLetter{kind, key, seq, d.index, d.ordinal, d.time}, open, err
 }
 
-// DeadLetters returns up to limit open dead letters in the order of kinds, keys and seqs: those of a kind, or of all kinds
+// Entry returns an entry that has the record of an open dead letter, also below the floor.
+func (x *DeadLetters) Entry(d DeadLetter) (*entry.Directory, error) {
+	if !x.belowFloor(d.Index) {
+		return x.entries.Directory(d.Index)
+	}
+	return x.pinned(pinKey(x.shard, AppendGrain(nil, "", d.Kind, d.Key), pinDeadLetter, d.Seq), d.Index)
+}
+
+// List returns up to limit open dead letters in the order of kinds, keys and seqs: those of a kind, or of all kinds
 // if it is empty, whose keys begin with prefix, behind one of them (only Kind, Key and Seq of it count; none: from the
 // first). It reads keys only.
-func (x *Index) DeadLetters(kind, prefix string, after DeadLetter, limit int) ([]DeadLetter, error) {
+func (x *DeadLetters) List(kind, prefix string, after DeadLetter, limit int) ([]DeadLetter, error) {
 	lower := []byte{0} // no tenant
 	if kind != "" {
 		lower = AppendGrain(nil, "", kind, prefix)
@@ -144,7 +163,7 @@ func (x *Index) DeadLetters(kind, prefix string, after DeadLetter, limit int) ([
 	var all []found
 	for it.First(); it.Valid() && len(all) < limit; it.Next() {
 		name := it.Key()[len(base):]
-		if _, newer := x.dead[string(name)]; newer || !x.ownsLetter(name) {
+		if _, newer := x.changed[string(name)]; newer || !x.ownsLetter(name) {
 			continue
 		}
 		v, err := it.ValueAndErr()
@@ -160,7 +179,7 @@ func (x *Index) DeadLetters(kind, prefix string, after DeadLetter, limit int) ([
 	if err := damage(it.Error()); err != nil {
 		return nil, err
 	}
-	for name, d := range x.dead {
+	for name, d := range x.changed {
 		if !d.settled && name >= string(lower) && name < string(upper) && x.ownsLetter([]byte(name)) {
 			all = append(all, found{name, d})
 		}
@@ -188,31 +207,45 @@ func cutDeadName(name string) (grain string, seq uint64, ok bool) {
 	return name[:n], binary.BigEndian.Uint64([]byte(name[n+1:])), true
 }
 
-// writeDead adds what changed about dead letters to a checkpoint.
-func (x *Index) writeDead(b *pebble.Batch) {
+// write adds what changed about dead letters to a checkpoint.
+func (x *DeadLetters) write(b *pebble.Batch) {
 	var k, v []byte
-	for name, d := range x.dead {
+	for name, d := range x.changed {
 		k = append(appendPrefix(k[:0], x.shard, keyDead), name...)
-		var err error
 		if d.settled {
-			err = b.Delete(k, nil)
+			mustWrite(b.Delete(k, nil))
 		} else {
 			v = appendUvs(v[:0], d.index, uint64(d.ordinal), uint64(d.time))
-			err = b.Set(k, v, nil)
-		}
-		if err != nil {
-			panic(err) // a batch in memory cannot fail
+			mustWrite(b.Set(k, v, nil))
 		}
 	}
-	if err := b.Set(key(x.shard, keyDead), appendUvs(v[:0], x.at.index), nil); err != nil {
-		panic(err)
+	mustWrite(b.Set(key(x.shard, keyDead), appendUvs(v[:0], x.at.index), nil))
+}
+
+func (x *DeadLetters) reset() { clear(x.changed) }
+
+// dropStored closes the stored dead letters of a grain. prefix is the grain and 0x00.
+func (x *DeadLetters) dropStored(prefix []byte) error {
+	return x.scan(append(key(x.shard, keyDead), prefix...), func(seq, _ []byte) error {
+		if name := slices.Concat(prefix, seq); !x.changed[string(name)].settled {
+			x.closeLetter(name)
+		}
+		return nil
+	})
+}
+
+// dropChanged closes the dead letters since the last checkpoint whose names match.
+func (x *DeadLetters) dropChanged(match func(name string) bool) {
+	for name, d := range x.changed {
+		if !d.settled && match(name) {
+			x.closeLetter([]byte(name))
+		}
 	}
 }
 
-// openDead counts the dead keys. Where they are not those of the applied index, a version that knows none was here: then
+// open counts the dead keys. Where they are not those of the applied index, a version that knows none was here: then
 // the log says which dead letters are open.
-func (x *Index) openDead() error {
-	x.dead = map[string]deadLetter{}
+func (x *DeadLetters) open() error {
 	v, err := x.store.get(key(x.shard, keyDead))
 	if err != nil {
 		return err
@@ -225,15 +258,15 @@ func (x *Index) openDead() error {
 		}
 	}
 	if upTo != x.at.index {
-		return x.reread(func(index uint64, rec *entry.Record) error {
+		return x.entries.reread(func(index uint64, rec *entry.Record) error {
 			switch rec.Type {
 			case entry.DeadLetter:
-				x.died(index, rec)
+				x.note(index, rec)
 			case entry.Settlement:
-				return x.settled(rec)
+				return x.settle(rec)
 			}
 			return nil
 		})
 	}
-	return x.countDead()
+	return x.recount()
 }

@@ -94,7 +94,7 @@ func TestDeadLetters(t *testing.T) {
 			step()
 			var open []*letter
 			for _, d := range letters {
-				if _, is, err := x.DeadLetter(d.kind, d.key, d.seq); err != nil || is == d.settled {
+				if _, is, err := x.DeadLetters.Get(d.kind, d.key, d.seq); err != nil || is == d.settled {
 					t.Fatalf("%s: open=%t, %v", d.name, is, err)
 				}
 				if !d.settled {
@@ -104,7 +104,7 @@ func TestDeadLetters(t *testing.T) {
 			slices.SortFunc(open, func(a, b *letter) int {
 				return slices.Compare([]string{a.kind, a.key, fmt.Sprintf("%08d", a.seq)}, []string{b.kind, b.key, fmt.Sprintf("%08d", b.seq)})
 			})
-			if n := x.OpenDeadLetters(); n != len(open) {
+			if n := x.DeadLetters.Count(); n != len(open) {
 				t.Fatalf("%d are open, counted are %d", len(open), n)
 			}
 			kind, prefix := rapid.SampledFrom([]string{"", "a", "ab", "c"}).Draw(t, "kind"), ""
@@ -118,7 +118,7 @@ func TestDeadLetters(t *testing.T) {
 				}
 			}
 			for after := (DeadLetter{}); ; {
-				page, err := x.DeadLetters(kind, prefix, after, 2)
+				page, err := x.DeadLetters.List(kind, prefix, after, 2)
 				if err != nil {
 					t.Fatal(err)
 				}

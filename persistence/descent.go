@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/cespare/xxhash/v2"
+	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/granary-dev/granary/internal/entry"
 )
@@ -69,41 +70,49 @@ func (s *Store) loadDescent(shard uint64) (descent, error) {
 	return decodeDescent(v)
 }
 
+// Splits is the descent key: which grains the shard owns, and the lineage of each entry in its log. A split leaves the
+// keys of the other half in the store until prune records remove them, so a family that lists keys must filter them
+// with [Splits.Owns].
+type Splits struct {
+	*core
+	descent descent
+}
+
 // Owns tells whether a grain (in the form of [AppendGrain]) is of the shard as of the entries applied. What is stored of a
 // grain that went to another shard is not shown, and stays until it is pruned.
-func (x *Index) Owns(grain []byte) bool {
+func (x *Splits) Owns(grain []byte) bool {
 	return !x.descent.divided || x.descent.owns(xxhash.Sum64(grain))
 }
 
-func (x *Index) owns(grain string) bool {
+func (x *Splits) owns(grain string) bool {
 	return !x.descent.divided || x.descent.owns(xxhash.Sum64String(grain))
 }
 
 // Range is the first and the last hash of the shard's grains; all of them as long as no split concerned it, for then the
 // table says it.
-func (x *Index) Range() (first, last uint64) {
+func (x *Splits) Range() (first, last uint64) {
 	if !x.descent.divided {
 		return 0, math.MaxUint64
 	}
 	return x.descent.first, x.descent.last
 }
 
-// Divided tells whether a split concerned the shard, so that [Index.Range] is its own.
-func (x *Index) Divided() bool { return x.descent.divided }
+// Divided tells whether a split concerned the shard, so that [Splits.Range] is its own.
+func (x *Splits) Divided() bool { return x.descent.divided }
 
 // Gave is the newest shard that was made of a part of this one; 0: none.
-func (x *Index) Gave() uint64 { return x.descent.gave }
+func (x *Splits) Gave() uint64 { return x.descent.gave }
 
-// divide takes in that the shard was split. The shard that gets the upper half reads the same entry as the end of what it has
-// in common with the other, and has a lineage of its own from there on. What the grains sent up to here is the other's to
-// deliver.
-func (x *Index) divide(index uint64, r *entry.Record) error {
+// apply applies a split record, and reports whether this shard gets the upper half. That shard reads the entry as the
+// end of what it has in common with the other, and has a lineage of its own from there on.
+func (x *Splits) apply(index uint64, r *entry.Record) (upper bool, err error) {
 	d, err := entry.ReadDivision(r.Payload)
 	if err != nil {
-		return err
+		return false, err
 	}
 	if own := &x.descent; own.divided && (own.first != d.First || own.last != d.Last) {
-		return fmt.Errorf("%w: the shard has hash range %016x to %016x, but the split record expects %016x to %016x",
+		return false, fmt.Errorf(
+			"%w: the shard has hash range %016x to %016x, but the split record expects %016x to %016x",
 			entry.ErrCorrupt, own.first, own.last, d.First, d.Last)
 	}
 	next := descent{before: x.descent.before, divided: true, first: d.First, last: d.Middle - 1, gave: d.Shard}
@@ -111,14 +120,20 @@ func (x *Index) divide(index uint64, r *entry.Record) error {
 		next.gave = 0
 		next.before = append(slices.Clip(next.before), ancestor{x.at.lineage, index})
 		next.first, next.last = d.Middle, d.Last
-		x.at.lineage, x.outbox = d.Shard, index
+		x.at.lineage = d.Shard
 	}
 	x.descent, x.floor = next, floorState{Boundary: x.floor.Boundary} // pruning starts over
-	return x.countDead()
+	return d.Shard == x.shard, nil
+}
+
+func (x *Splits) write(b *pebble.Batch) {
+	if x.descent.divided {
+		mustWrite(b.Set(key(x.shard, keyDescent), x.descent.append(x.valueBuf[:0]), nil))
+	}
 }
 
 // Parent is the shard that this one was split off from, and the index of the split; false where it was there from the beginning.
-func (x *Index) Parent() (shard, index uint64, ok bool) {
+func (x *Splits) Parent() (shard, index uint64, ok bool) {
 	if n := len(x.descent.before); n > 0 {
 		a := x.descent.before[n-1]
 		return a.lineage, a.last, true
@@ -127,4 +142,4 @@ func (x *Index) Parent() (shard, index uint64, ok bool) {
 }
 
 // LineageOf is the lineage of the entry at an index: that of the shard which it was made for.
-func (x *Index) LineageOf(index uint64) uint64 { return x.descent.lineageOf(index, x.at.lineage) }
+func (x *Splits) LineageOf(index uint64) uint64 { return x.descent.lineageOf(index, x.at.lineage) }

@@ -1,11 +1,25 @@
-// Package persistence keeps the journal and all that is derived from it in one Pebble store per node.
+// Package persistence stores the journal, and all that is derived from it, in one Pebble store per node. It does not
+// know what an event means: turns, routing and consensus are in the layers above. Package entry defines the bytes of
+// entries and records.
 //
-// Here live the keys, the Raft log of each shard ([Log]), what is derived from its committed entries ([Index]), and the
-// store itself ([Store]). Here never live turns, routing or consensus: this package does not know what an event means.
-// The bytes of entries and records are in the package entry.
+// A node opens one [Store]. For each shard, the Raft goroutine appends to a [Log], and the shard's goroutine owns an
+// [Index]: it calls [Index.Apply] for each committed entry in order, and [Index.Checkpoint] from time to time. Reads go
+// to a family of keys, such as [Heads], [IDs] or [Timers]. After a restart, [Store.OpenIndex] returns the last
+// checkpoint, and the caller applies the later entries again. Other goroutines read through the Store.
 //
 // Invariant: at every checkpoint, a shard's keys are equal to what the entries up to the applied index give, and none
 // of them needs an entry at or below the floor.
+//
+// The subpackages are:
+//
+//   - journal: decides which entries of a Raft log take effect
+//   - segment: the immutable files that hold sealed history
+//   - archive: the object store for segments and backups
+//   - retention: retention policies, and what a rewrite of a segment drops
+//   - datadir: detects the loss of synced data in a Pebble directory
+//   - chunk: reads Pebble's WAL and MANIFEST files, and distinguishes corruption from a torn write
+//   - private: keeps stored data from the other users of a machine
+//   - verify: a second, independent reader that checks a data directory
 //
 // # Keys
 //

@@ -2,7 +2,6 @@ package persistence
 
 import (
 	"errors"
-	"maps"
 	"slices"
 )
 
@@ -10,9 +9,10 @@ import (
 const pruneHeads = 256
 
 // NeedsPruning reports whether the shard may have keys of grains that a split gave away.
-func (x *Index) NeedsPruning() bool { return x.descent.divided && !x.floor.pruned }
+func (x *Splits) NeedsPruning() bool { return x.descent.divided && !x.floor.pruned }
 
-func (x *Index) prune() error {
+// prune examines the next heads, and adds the grains that the shard does not own to deleted.
+func (x *Splits) prune(deleted map[string]bool) error {
 	if !x.NeedsPruning() {
 		return nil
 	}
@@ -24,7 +24,7 @@ func (x *Index) prune() error {
 			return errStop
 		}
 		if !x.Owns(grain) {
-			x.deleted[string(grain)] = true
+			deleted[string(grain)] = true
 		}
 		return nil
 	})
@@ -41,50 +41,33 @@ func (x *Index) dropDeleted() error {
 	if err := errors.Join(replyErr, outcomeErr); err != nil {
 		return err
 	}
-	families := slices.Concat(replies, outcomes, [][]byte{key(x.shard, keySnap), key(x.shard, keyPin)})
+	buckets := slices.Concat(replies, outcomes)
 	for grain := range x.deleted {
-		if err := x.dropStored(grain, families); err != nil {
+		if err := x.dropGrain(grain, buckets); err != nil {
 			return err
 		}
-		delete(x.heads, grain)
-		delete(x.covered, grain)
-		delete(x.snapshots, grain)
-		delete(x.spilled, grain)
 	}
 	deleted := func(name string) bool { return x.deleted[name[:len(name)-9]] } // grain, 0x00, number
-	maps.DeleteFunc(x.replies, func(name string, _ replyAt) bool { return deleted(name) })
-	for name, slot := range x.timers.changed {
-		if deleted(name) {
-			x.dropTimer(slot)
-		}
-	}
-	for name, d := range x.dead {
-		if !d.settled && deleted(name) {
-			x.closeLetter([]byte(name))
-		}
-	}
+	x.Replies.dropAdded(deleted)
+	x.Timers.dropChanged(deleted)
+	x.DeadLetters.dropChanged(deleted)
 	return nil
 }
 
-func (x *Index) dropStored(grain string, families [][]byte) error {
-	x.remove(append(key(x.shard, keyHead), grain...))
-	x.remove(append(key(x.shard, keyState), grain...))
+// dropGrain removes the stored keys of a grain. buckets are the prefixes of the reply and outcome keys.
+func (x *Index) dropGrain(grain string, buckets [][]byte) error {
+	x.Heads.drop(grain)
 	prefix := append([]byte(grain), 0)
-	for _, family := range families {
-		if err := x.removePrefix(slices.Concat(family, prefix), nil); err != nil {
+	for _, bucket := range buckets {
+		if err := x.removePrefix(slices.Concat(bucket, prefix), nil); err != nil {
 			return err
 		}
 	}
-	timerErr := x.scan(timerGrainKey(nil, x.shard, string(prefix)), func(id, v []byte) error {
-		t, err := decodeTimer(slices.Concat(prefix, id), v)
-		x.timers.changed[t.Name()] = &timerSlot{Timer: t, stored: t.Due, there: true, gone: true}
+	if err := x.Snapshots.drop(grain); err != nil {
 		return err
-	})
-	deadErr := x.scan(append(key(x.shard, keyDead), prefix...), func(seq, _ []byte) error {
-		if name := slices.Concat(prefix, seq); !x.dead[string(name)].settled {
-			x.closeLetter(name)
-		}
-		return nil
-	})
-	return errors.Join(timerErr, deadErr)
+	}
+	if err := x.Pins.drop(grain); err != nil {
+		return err
+	}
+	return errors.Join(x.Timers.dropStored(prefix), x.DeadLetters.dropStored(prefix))
 }

@@ -37,18 +37,22 @@ func erasureIndexKey(shard, at uint64, grain []byte) []byte {
 	return append(binary.BigEndian.AppendUint64(append(key(shard, keyErasure), erasureByIndex), at), grain...)
 }
 
-// noteErasure deletes the grain of a record at the end of the entry.
-func (x *Index) noteErasure(r *entry.Record, through, at uint64) {
-	grain := string(x.grain(r))
-	x.dirty, x.deleted[grain] = true, true
-	x.erasures[grain] = Erasure{Through: max(through, x.erasures[grain].Through), At: at, Time: r.Time}
+// Erasures is the family of erasure keys: the deleted grains whose records must be hidden until they have left the
+// segments. An entry with an erasure is checkpointed at once, so reads need only the store.
+type Erasures struct {
+	*core
+	added map[string]Erasure // by the current entry, by grain
 }
 
-func (x *Index) storeErasures() error {
-	defer clear(x.erasures)
-	for name, e := range x.erasures {
+func (x *Erasures) note(grain string, through, at uint64, time int64) {
+	x.added[grain] = Erasure{Through: max(through, x.added[grain].Through), At: at, Time: time}
+}
+
+func (x *Erasures) write() error {
+	defer clear(x.added)
+	for name, e := range x.added {
 		grain := []byte(name)
-		earlier, err := x.ErasedThrough(grain)
+		earlier, err := x.Through(grain)
 		if err != nil {
 			return err
 		}
@@ -58,7 +62,7 @@ func (x *Index) storeErasures() error {
 	return nil
 }
 
-func (x *Index) completeErasures(upto uint64) error {
+func (x *Erasures) complete(upto uint64) error {
 	return scanErasures(x.store.db, x.shard, func(grain []byte, e Erasure) error {
 		if e.At > upto {
 			return errStop
@@ -139,13 +143,10 @@ func (s *Store) ErasedThrough(shard uint64, grain []byte) (uint64, error) {
 	return erasedThrough(s.db, shard, grain)
 }
 
-// ErasedTombstone returns the index of [ErasedTombstoneMark], or 0.
-func (x *Index) ErasedTombstone() uint64 { return x.manifest.Marks[ErasedTombstoneMark] }
+// List is [Store.Erasures] for this shard.
+func (x *Erasures) List(limit int) ([]Erasure, error) { return x.store.Erasures(x.shard, limit) }
 
-// Erasures is [Store.Erasures] for this shard.
-func (x *Index) Erasures(limit int) ([]Erasure, error) { return x.store.Erasures(x.shard, limit) }
-
-// ErasedThrough is [Store.ErasedThrough] for this shard.
-func (x *Index) ErasedThrough(grain []byte) (uint64, error) {
+// Through is [Store.ErasedThrough] for this shard.
+func (x *Erasures) Through(grain []byte) (uint64, error) {
 	return x.store.ErasedThrough(x.shard, grain)
 }

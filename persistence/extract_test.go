@@ -49,7 +49,7 @@ func TestGrainFetchCopiesOnlyTheGrain(t *testing.T) {
 	runtime.ReadMemStats(&before)
 	for key := range keys {
 		name, seen := fmt.Append(nil, key), 0
-		must(Walk(x.GrainFetch(AppendGrain(nil, "", "k", name)), entries, "", "k", name,
+		must(Walk(x.Pins.GrainFetch(AppendGrain(nil, "", "k", name)), entries, "", "k", name,
 			func(index uint64, found []entry.Record) bool {
 				if r := found[0]; len(found) != 1 || r.Seq != index || r.Ordinal != uint32(key) ||
 					!bytes.Equal(r.Payload, payload(index, key)) {
@@ -66,7 +66,7 @@ func TestGrainFetchCopiesOnlyTheGrain(t *testing.T) {
 	if n := (after.TotalAlloc - before.TotalAlloc) / (entries * keys); n > 8000 {
 		t.Errorf("reading a record of 1,000 bytes allocates %d bytes", n)
 	}
-	d, err := x.Directory(1) // an outline is cached by now
+	d, err := x.Entries.Directory(1) // an outline is cached by now
 	must(err)
 	if d.All().Count != keys {
 		t.Errorf("the whole entry has %d records, want %d", d.All().Count, keys)

@@ -66,7 +66,7 @@ func TestLearnedIDs(t *testing.T) {
 	x := ask(s)
 	find := func(i int) bool {
 		t.Helper()
-		k, ok, err := x.ID(filterHash(i), at-idWindow, at)
+		k, ok, err := x.IDs.Find(filterHash(i), at-idWindow, at)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -75,7 +75,7 @@ func TestLearnedIDs(t *testing.T) {
 		}
 		return ok
 	}
-	if x.LearnIDs() {
+	if x.IDs.Learn() {
 		t.Error("ids are learned that nobody asks for")
 	}
 	steps := 0
@@ -88,7 +88,7 @@ func TestLearnedIDs(t *testing.T) {
 		if find(-1) {
 			t.Fatal("an id that never was is there")
 		}
-		more = x.LearnIDs()
+		more = x.IDs.Learn()
 	}
 	if steps != 3 {
 		t.Errorf("learned in %d steps", steps)
@@ -100,22 +100,22 @@ func TestLearnedIDs(t *testing.T) {
 	}
 	read := 0
 	for i := range 1000 {
-		if !x.surelyNew(7, filterHash(-1-i)) {
+		if !x.IDs.surelyNew(7, filterHash(-1-i)) {
 			read++
 		}
 	}
 	if read > 60 {
 		t.Errorf("%d of 1,000 new ids are looked for on disk", read)
 	}
-	if !x.surelyNew(8, 1) {
+	if !x.IDs.surelyNew(8, 1) {
 		t.Error("an empty bucket is looked at")
 	}
 	// a bucket that is dropped takes its filter along
 	if err := x.Checkpoint(0, 9*bucketMicros); err != nil {
 		t.Fatal(err)
 	}
-	if len(x.filters) != 0 {
-		t.Errorf("%d filters are left", len(x.filters))
+	if len(x.IDs.filters) != 0 {
+		t.Errorf("%d filters are left", len(x.IDs.filters))
 	}
 }
 

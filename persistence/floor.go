@@ -68,8 +68,6 @@ func (s *Store) Floor(shard uint64) (Boundary, error) { return loadFloor(s.db, s
 // Floor returns the boundary up to which no key depends on the log.
 func (x *Index) Floor() Boundary { return x.floor.Boundary }
 
-func (x *Index) belowFloor(index uint64) bool { return index != 0 && index <= x.floor.Index }
-
 // logScan reads committed entries from the local log.
 type logScan struct {
 	from    pebble.Reader
@@ -77,7 +75,7 @@ type logScan struct {
 	lineage func(index uint64) uint64
 }
 
-func (x *Index) logScan() logScan { return logScan{x.store.db, x.shard, x.LineageOf} }
+func (x *Splits) logScan() logScan { return logScan{x.store.db, x.shard, x.LineageOf} }
 
 // advance moves a boundary up to an index. visit, if set, gets each entry with effect, but must not keep it. With
 // errStop it ends the scan after that entry.
@@ -130,10 +128,10 @@ const grainCost = 256
 
 // NextFloor plans a step of the floor that ends at limit, or after about maxBytes. It also returns each grain's last
 // record in the step if no snapshot covers it. The step would pin the records of these grains.
-func (x *Index) NextFloor(limit uint64, maxBytes int) (to uint64, uncovered []GrainSeq, err error) {
+func (x *Pins) NextFloor(limit uint64, maxBytes int) (to uint64, uncovered []GrainSeq, err error) {
 	last := map[string]*GrainSeq{}
 	var rec entry.Record
-	end, err := x.logScan().advance(x.floor.Boundary, limit, func(r *entry.Reader) error {
+	end, err := x.splits.logScan().advance(x.floor.Boundary, limit, func(r *entry.Reader) error {
 		for range r.Count {
 			if _, err := r.Next(&rec); err != nil {
 				return err
@@ -185,7 +183,7 @@ func (s *Store) Uncovered(shard uint64, records []GrainSeq) ([]GrainSeq, error) 
 	}), nil
 }
 
-func (x *Index) uncovered(last map[string]*GrainSeq) (found []GrainSeq, err error) {
+func (x *Pins) uncovered(last map[string]*GrainSeq) (found []GrainSeq, err error) {
 	snaps, err := x.store.db.NewIter(nil)
 	if err != nil {
 		return nil, err
@@ -193,12 +191,12 @@ func (x *Index) uncovered(last map[string]*GrainSeq) (found []GrainSeq, err erro
 	defer snaps.Close()
 	maps.DeleteFunc(last, func(name string, g *GrainSeq) bool { return g.Seq <= x.covered[name].Seq })
 	for _, name := range slices.Sorted(maps.Keys(last)) {
-		g, recent := last[name], x.snapshots[name]
+		g, recent := last[name], x.snapshots.added[name]
 		covered := len(recent) > 0 && recent[len(recent)-1].Seq >= g.Seq
 		if covered || seekSnapshot(snaps, x.shard, []byte(name), g.Seq) {
 			continue
 		}
-		if _, inHead, _ := x.PeekHead([]byte(name)); !inHead { // an error only costs a snapshot
+		if _, inHead, _ := x.heads.Peek([]byte(name)); !inHead { // an error only costs a snapshot
 			g.Kind, g.Key = CutGrain(name)
 			found = append(found, *g)
 		}
@@ -206,29 +204,29 @@ func (x *Index) uncovered(last map[string]*GrainSeq) (found []GrainSeq, err erro
 	return found, nil
 }
 
-// maxCovered bounds lifecycle.covered.
+// maxCovered bounds Pins.covered.
 const maxCovered = 32 << 10
 
 // raiseFloor copies whatever keys still need from the entries up to an index.
 func (x *Index) raiseFloor(to uint64) error {
-	if to <= x.floor.Index || to > x.manifest.Sealed {
+	if to <= x.floor.Index || to > x.Archive.manifest.Sealed {
 		return nil
 	}
 	step, err := newFloorStep(x, to)
 	if err != nil {
 		return err
 	}
-	end, err := x.logScan().advance(x.floor.Boundary, to, step.visit)
+	end, err := x.Splits.logScan().advance(x.floor.Boundary, to, step.visit)
 	if err != nil {
 		return err
 	}
-	x.floor.Boundary, x.steps = end, append(x.steps, x.floor.Boundary)
-	if x.covered == nil {
-		x.covered = map[string]SnapshotPointer{}
+	x.floor.Boundary, x.Local.steps = end, append(x.Local.steps, x.floor.Boundary)
+	if x.Pins.covered == nil {
+		x.Pins.covered = map[string]SnapshotPointer{}
 	}
 	err = step.pinStates()
-	if to == x.manifest.Sealed || len(x.covered) > maxCovered {
-		x.covered = nil
+	if to == x.Archive.manifest.Sealed || len(x.Pins.covered) > maxCovered {
+		x.Pins.covered = nil
 	}
 	return err
 }

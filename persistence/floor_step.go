@@ -11,7 +11,7 @@ import (
 )
 
 // floorStep pins what is still needed of the entries that the floor passes. It depends only on the log and on keys
-// that all replicas share, so they all pin the same.
+// that all replicas share, so they all pin the same. It reads most families, and so takes the whole index.
 type floorStep struct {
 	x         *Index
 	to        uint64
@@ -30,7 +30,7 @@ type floorStep struct {
 }
 
 func newFloorStep(x *Index, to uint64) (*floorStep, error) {
-	pending, err := x.Erasures(1)
+	pending, err := x.Erasures.List(1)
 	return &floorStep{x: x, to: to, erasing: len(pending) > 0, grains: map[string]*passedGrain{},
 		producers: map[string]*Producer{}, receipts: map[string][]byte{},
 		entries: map[uint64][]byte{}, directories: map[uint64]*entry.Directory{}}, err
@@ -93,10 +93,10 @@ func (s *floorStep) grain(r *entry.Record, inHead bool) (g *passedGrain, err err
 		g = &passedGrain{name: slices.Clone(name)}
 		s.grains[string(name)] = g
 	}
-	if !s.x.Owns(g.name) {
+	if !s.x.Splits.Owns(g.name) {
 		g.gone = math.MaxUint64
 	} else if s.erasing {
-		g.gone, err = s.x.ErasedThrough(g.name)
+		g.gone, err = s.x.Erasures.Through(g.name)
 	}
 	return g, err
 }
@@ -112,7 +112,7 @@ func (s *floorStep) pinReminders(g *passedGrain, index uint64, r *entry.Record) 
 		if e.Type != entry.Remind {
 			continue
 		}
-		t, pending, err := s.x.storedTimer(string(appendTimerName(nil, g.name, e.Timer)))
+		t, pending, err := s.x.Timers.stored(string(appendTimerName(nil, g.name, e.Timer)))
 		if err != nil {
 			return err
 		}
@@ -128,7 +128,7 @@ func (s *floorStep) pinDeadLetter(g *passedGrain, index uint64, r *entry.Record)
 	if r.Type != entry.DeadLetter {
 		return nil
 	}
-	_, open, err := s.x.openLetter(deadName(nil, r.Tenant, r.Kind, r.Key, r.Seq))
+	_, open, err := s.x.DeadLetters.find(deadName(nil, r.Tenant, r.Kind, r.Key, r.Seq))
 	if open {
 		s.pin(pinKey(s.x.shard, g.name, pinDeadLetter, r.Seq), index, *r)
 	}

@@ -59,7 +59,7 @@ func oneSegment(name string, first, last uint64) []entry.Segment {
 
 // raise seals the log and raises the floor to its end.
 func (w *scribe) raise() {
-	m, last := w.Manifest(), w.at.index
+	m, last := w.Archive.Manifest(), w.at.index
 	w.change(entry.ManifestChange{Version: m.Version, Add: oneSegment(fmt.Sprint(last), m.Sealed+1, last)})
 	w.write(entry.Record{Type: entry.Floor, Seq: last})
 }
@@ -67,7 +67,7 @@ func (w *scribe) raise() {
 // live gives a grain keys of every type, in place of those of the last call. All its data contains its key.
 func (w *scribe) live(key string) {
 	grain, data := AppendGrain(nil, "", "k", key), []byte(key)
-	head, err := w.Head(grain)
+	head, err := w.Heads.Get(grain)
 	noError(w.t, err)
 	seq := head.Seq
 	w.sequence++
@@ -83,7 +83,7 @@ func (w *scribe) live(key string) {
 		records[i].Kind, records[i].Key, records[i].Payload = "k", data, data
 	}
 	w.write(records...)
-	w.PutState(grain, head, State{Seq: seq + 2, Data: data}, false)
+	w.Heads.PutState(grain, head, State{Seq: seq + 2, Data: data}, false)
 }
 
 func (w *scribe) mentions(text string) bool {
@@ -114,7 +114,7 @@ func TestManifestIgnoresChangesThatDoNotFit(t *testing.T) {
 		"removal above floor": {Version: 1, Remove: []string{"c"}},
 		"erasure above floor": {Version: 1, ErasedThrough: 5},
 	} {
-		if w.change(c); w.Manifest().Version != 1 {
+		if w.change(c); w.Archive.Manifest().Version != 1 {
 			t.Fatalf("%s: the change took effect", name)
 		}
 	}
@@ -122,8 +122,8 @@ func TestManifestIgnoresChangesThatDoNotFit(t *testing.T) {
 	stored, err := w.store.Manifest(1)
 	noError(t, err)
 	want := slices.Concat(oneSegment("ab", 1, 4), oneSegment("c", 5, 6))
-	if !slices.Equal(stored.Segments, want) || !reflect.DeepEqual(stored, w.Manifest()) {
-		t.Fatalf("stored %+v, in memory %+v", stored, w.Manifest())
+	if !slices.Equal(stored.Segments, want) || !reflect.DeepEqual(stored, w.Archive.Manifest()) {
+		t.Fatalf("stored %+v, in memory %+v", stored, w.Archive.Manifest())
 	}
 }
 
@@ -134,9 +134,9 @@ func TestUnsealedBytesDoNotDependOnTables(t *testing.T) {
 			Payload: make([]byte, 1000+i)})
 	}
 	noError(t, w.writeThrough())
-	inMemtable := ask(w.store).UnsealedBytes()
+	inMemtable := ask(w.store).Local.UnsealedBytes()
 	noError(t, w.store.db.Flush())
-	inTable, written := ask(w.store).UnsealedBytes(), w.UnsealedBytes()
+	inTable, written := ask(w.store).Local.UnsealedBytes(), w.Local.UnsealedBytes()
 	if inMemtable != inTable || inTable < written*95/100 || inTable > written*105/100 {
 		t.Errorf("estimated %d bytes before a flush and %d after it, want about %d", inMemtable, inTable, written)
 	}
@@ -200,14 +200,14 @@ func TestDeletedGrainLeavesEveryFile(t *testing.T) {
 			noError(t, w.store.Purge(t.Context()))
 			w.live(secret) // not checkpointed
 		}
-		head, err := w.Head(AppendGrain(nil, "", "k", secret))
+		head, err := w.Heads.Get(AppendGrain(nil, "", "k", secret))
 		noError(t, err)
 		w.write(entry.Record{Type: entry.Tombstone, Kind: "k", Key: []byte(secret), Seq: head.Seq + 1})
 		w.raise()
 		w.change(entry.ManifestChange{Version: 2, ErasedThrough: w.Floor().Index})
 		noError(t, w.Truncate(math.MaxUint64))
-		if w.mentions(secret) || !w.mentions("neighbor") || w.OpenDeadLetters() != 1 || len(w.leaks()) == 0 {
-			t.Fatalf("%d dead letters, files %v, keys %q", w.OpenDeadLetters(), w.leaks(), keysOf(t, w.store, 1))
+		if w.mentions(secret) || !w.mentions("neighbor") || w.DeadLetters.Count() != 1 || len(w.leaks()) == 0 {
+			t.Fatalf("%d dead letters, files %v, keys %q", w.DeadLetters.Count(), w.leaks(), keysOf(t, w.store, 1))
 		}
 		noError(t, w.store.Purge(t.Context(), 1))
 		if found := w.leaks(); len(found) > 0 {
@@ -232,14 +232,14 @@ func TestPruningDropsTheOtherHalf(t *testing.T) {
 	split := entry.Division{Shard: 3, Middle: 1 << 63, Last: math.MaxUint64}
 	w.write(entry.Record{Type: entry.Split, Payload: split.Append(nil)})
 	steps := 0
-	for ; w.NeedsPruning(); steps++ {
+	for ; w.Splits.NeedsPruning(); steps++ {
 		w.write(entry.Record{Type: entry.Prune})
 		w.Index = ask(w.store)
 	}
 	noError(t, w.Truncate(math.MaxUint64))
-	if steps != 2 || w.mentions("moved") || w.OpenDeadLetters() != kept {
+	if steps != 2 || w.mentions("moved") || w.DeadLetters.Count() != kept {
 		t.Fatalf("%d steps; other half left: %t; %d of %d dead letters", steps, w.mentions("moved"),
-			w.OpenDeadLetters(), kept)
+			w.DeadLetters.Count(), kept)
 	}
 }
 

@@ -1,11 +1,15 @@
 package persistence
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
+	"slices"
+	"sort"
 	"sync"
 
 	"github.com/cespare/xxhash/v2"
+	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/granary-dev/granary/internal/entry"
 )
@@ -17,39 +21,83 @@ type Head struct {
 	Time      int64
 }
 
-// SnapshotPointer is where a snapshot is.
-type SnapshotPointer struct {
-	// Seq of the record that the snapshot follows.
-	Seq uint64
-	// Index and Ordinal of its first chunk, Time its journal time in Unix microseconds.
-	Index   uint64
-	Ordinal uint32
-	Time    int64
+// Heads is the family of head and state keys: each grain's last record, and its newest stored state.
+//
+// Applying a record moves the head and outdates a state that was stored with it. The owner therefore calls
+// [Heads.PutState] after the grain's last record and just before [Index.Checkpoint]; [Heads.Changed] lists the
+// candidates. A stored state is only a cache, unless it is a head snapshot.
+type Heads struct {
+	*core
+	splits *Splits
+
+	changed      map[string]*headSlot // by grain
+	filter       headFilter
+	hasSnapshots bool     // the store's format is known to allow head snapshots
+	order        []string // grains whose heads a checkpoint writes
 }
 
 // headSlot is the head of a grain that changed since the last checkpoint.
 type headSlot struct {
 	Head
-	inline   bool // it is in Index.states, with the state behind it
+	inline   bool // it is in the batch, with the state behind it
 	snapshot headSnapshot
 }
 
 // headSlots spares an allocation for most records: with many grains, few have two between checkpoints.
 var headSlots = sync.Pool{New: func() any { return &headSlot{} }}
 
-func (x *Index) newSlot(grain []byte) *headSlot {
+func (x *Heads) newSlot(grain []byte) *headSlot {
 	slot := headSlots.Get().(*headSlot)
-	x.heads[string(grain)] = slot
-	x.headFilter.note(grain)
+	x.changed[string(grain)] = slot
+	x.filter.note(grain)
 	return slot
 }
 
-func (x *Index) releaseSlots() {
-	for _, slot := range x.heads {
+// apply moves the head of a grain to a numbered record. It does not read the stored head: for a grain that is seldom
+// touched, the read would cost more than all the rest.
+func (x *Heads) apply(grain []byte, index uint64, r *entry.Record) error {
+	if head, ok := x.changed[string(grain)]; !ok {
+		x.newSlot(grain).Head = Head{r.Seq, index, r.Time}
+	} else if r.Seq != head.Seq+1 {
+		return fmt.Errorf("%w: seq %d of %s/%s follows %d", entry.ErrCorrupt, r.Seq, r.Kind, r.Key, head.Seq)
+	} else {
+		*head = headSlot{Head: Head{r.Seq, index, r.Time}} // a state that was to go with the head is outdated
+	}
+	return nil
+}
+
+// drop removes the head and the state key of a grain.
+func (x *Heads) drop(grain string) {
+	x.remove(append(key(x.shard, keyHead), grain...))
+	x.remove(append(key(x.shard, keyState), grain...))
+	delete(x.changed, grain)
+}
+
+// write adds the changed heads that PutState has not written to a checkpoint.
+func (x *Heads) write(b *pebble.Batch) {
+	x.order = x.order[:0]
+	for grain, h := range x.changed {
+		if !h.inline {
+			x.order = append(x.order, grain)
+		}
+	}
+	slices.Sort(x.order) // neighbours are cheaper to insert into the memtable
+	k, v := x.keyBuf, x.valueBuf
+	for _, grain := range x.order {
+		k = append(appendPrefix(k[:0], x.shard, keyHead), grain...)
+		slot := x.changed[grain]
+		v = slot.snapshot.append(slot.append(v[:0]))
+		mustWrite(b.Set(k, v, nil)) // overwrites a head with an outdated state, if the batch has one
+	}
+	clear(x.order)
+}
+
+func (x *Heads) reset() {
+	for _, slot := range x.changed {
 		*slot = headSlot{}
 		headSlots.Put(slot)
 	}
-	clear(x.heads)
+	clear(x.changed)
 }
 
 // headBytes is the longest head without an inline state.
@@ -67,15 +115,15 @@ func decodeHead(v []byte) (h Head, rest []byte, err error) {
 	return h, f.buf, nil
 }
 
-// Head returns what is known of a grain (in the form of [AppendGrain]). A grain without records has the zero head.
-func (x *Index) Head(grain []byte) (Head, error) {
-	h, _, err := x.PeekHead(grain)
+// Get returns what is known of a grain (in the form of [AppendGrain]). A grain without records has the zero head.
+func (x *Heads) Get(grain []byte) (Head, error) {
+	h, _, err := x.Peek(grain)
 	return h, err
 }
 
-// PeekHead is [Index.Head], and also reports [State.HeadSnapshot]. It does not read the state.
-func (x *Index) PeekHead(grain []byte) (h Head, hasSnapshot bool, _ error) {
-	if slot, ok := x.heads[string(grain)]; ok {
+// Peek is [Heads.Get], and also reports [State.HeadSnapshot]. It does not read the state.
+func (x *Heads) Peek(grain []byte) (h Head, hasSnapshot bool, _ error) {
+	if slot, ok := x.changed[string(grain)]; ok {
 		return slot.Head, slot.snapshot.present(), nil
 	}
 	v, err := x.store.getFront(append(key(x.shard, keyHead), grain...), headBytes+1)
@@ -86,23 +134,23 @@ func (x *Index) PeekHead(grain []byte) (h Head, hasSnapshot bool, _ error) {
 	return h, holdsSnapshot(rest), err
 }
 
-// Load returns what [Index.Head] does, and with it the newest stored state of the grain; its Seq is 0 where there is none
+// Load returns what [Heads.Get] does, and with it the newest stored state of the grain; its Seq is 0 where there is none
 // that can be read, for it can be computed from the journal. That is one look-up where the state is in the head.
-func (x *Index) Load(grain []byte) (h Head, s State, err error) {
+func (x *Heads) Load(grain []byte) (h Head, s State, err error) {
 	k := append(appendPrefix(x.keyBuf[:0], x.shard, keyHead), grain...)
 	x.keyBuf = k
-	slot, changed := x.heads[string(grain)]
+	slot, changed := x.changed[string(grain)]
 	if changed && slot.snapshot.present() {
 		return slot.Head, slot.snapshot.state(), nil
 	}
-	if x.headFilter.lacks(grain) {
+	if x.filter.lacks(grain) {
 		return Head{}, State{}, nil
 	}
 	v, err := x.store.get(k)
 	if err == nil && v != nil {
 		h, s, err = decodeHeadWithState(v)
 	} else if err == nil && !changed {
-		x.missHead()
+		x.miss()
 	}
 	if changed {
 		h, err = slot.Head, nil
@@ -137,7 +185,7 @@ func inlineState(behind []byte, seq uint64) State {
 	return s
 }
 
-func (x *Index) loadState(grain []byte) State {
+func (x *Heads) loadState(grain []byte) State {
 	v, err := x.store.get(append(key(x.shard, keyState), grain...))
 	if err != nil || v == nil {
 		return State{}
@@ -153,7 +201,7 @@ func (x *Index) loadState(grain []byte) State {
 const inlineBytes = 2 << 10
 
 // InlineBytes is the longest state that the next checkpoint writes into the head of its grain.
-func (x *Index) InlineBytes() int { return x.store.inline }
+func (x *Heads) InlineBytes() int { return x.store.inline }
 
 // State is the state of a grain after a record, outside the log.
 type State struct {
@@ -181,8 +229,8 @@ func (s *State) Append(dst []byte) []byte {
 // PutState adds the state of a grain (in the form of [AppendGrain]) to the next checkpoint. It must be that of applied
 // records only, and h the head as of them. With inHead a small state of the last record goes into the head, unless a newer
 // record is applied before the checkpoint; any other gets a key of its own. The head must hold no snapshot.
-func (x *Index) PutState(grain []byte, h Head, s State, inHead bool) (inline bool) {
-	slot, changed := x.heads[string(grain)]
+func (x *Heads) PutState(grain []byte, h Head, s State, inHead bool) (inline bool) {
+	slot, changed := x.changed[string(grain)]
 	if changed {
 		h = slot.Head
 	}
@@ -226,7 +274,59 @@ func DecodeState(v []byte) (s State, err error) {
 	return s, nil
 }
 
-func snapKey(shard uint64, grain []byte, seq uint64) []byte {
-	k := append(key(shard, keySnap), grain...)
-	return binary.BigEndian.AppendUint64(append(k, 0), seq)
+// Changed calls fn for each grain (in the form of [AppendGrain]) that got records since the last checkpoint.
+func (x *Heads) Changed(fn func(grain string, seq uint64)) {
+	for g, h := range x.changed {
+		fn(g, h.Seq)
+	}
+}
+
+// Listed is one grain of a listing.
+type Listed struct {
+	Key string
+	Head
+}
+
+// List returns up to limit grains of a kind in the order of their keys: those that begin with prefix and come behind
+// after. It reads keys only.
+func (x *Heads) List(tenant, kind, prefix, after string, limit int) ([]Listed, error) {
+	base := AppendGrain(nil, tenant, kind, "")
+	skip := len(key(x.shard, keyHead)) + len(base)
+	lower := append(append(key(x.shard, keyHead), base...), prefix...)
+	upper := successor(lower)
+	if from := append(append(key(x.shard, keyHead), base...), after...); after != "" && bytes.Compare(from, lower) >= 0 {
+		lower = append(from, 0) // keys hold no 0x00, so this is just behind it
+	}
+	it, err := x.store.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
+	if err != nil {
+		return nil, err
+	}
+	defer it.Close()
+	var out []Listed
+	for it.First(); it.Valid() && len(out) < limit; it.Next() {
+		grain := it.Key()[skip-len(base):]
+		if _, newer := x.changed[string(grain)]; newer || !x.splits.Owns(grain) {
+			continue
+		}
+		v, err := it.ValueAndErr()
+		if err != nil {
+			return nil, damage(err)
+		}
+		h, _, err := decodeHead(v)
+		if err != nil {
+			return nil, err
+		}
+		out = append(out, Listed{string(it.Key()[skip:]), h})
+	}
+	if err := damage(it.Error()); err != nil {
+		return nil, err
+	}
+	start, end := lower[9:], upper[9:]
+	for grain, h := range x.changed {
+		if g := []byte(grain); h.Seq > 0 && bytes.Compare(g, start) >= 0 && bytes.Compare(g, end) < 0 && x.splits.Owns(g) {
+			out = append(out, Listed{grain[len(base):], h.Head})
+		}
+	}
+	sort.Slice(out, func(i, j int) bool { return out[i].Key < out[j].Key })
+	return slices.Clip(out[:min(limit, len(out))]), nil
 }

@@ -32,9 +32,9 @@ func (f *headFilter) note(grain []byte) {
 	}
 }
 
-// missHead follows a load that found no head on disk.
-func (x *Index) missHead() {
-	f := &x.headFilter
+// miss follows a load that found no head on disk.
+func (x *Heads) miss() {
+	f := &x.filter
 	f.misses++
 	if f.complete || f.full || f.misses%missesPerStep != 0 {
 		return
@@ -42,7 +42,7 @@ func (x *Index) missHead() {
 	prefix := key(x.shard, keyHead)
 	if f.next == nil {
 		f.next, f.long = prefix, true
-		for grain := range x.heads {
+		for grain := range x.changed {
 			f.note([]byte(grain))
 		}
 	}

@@ -26,7 +26,7 @@ func TestHeadFilter(t *testing.T) {
 	x, err := s.OpenIndex(1, 1)
 	must(err)
 	exists := func(grain []byte) bool {
-		h, _, err := x.Load(grain)
+		h, _, err := x.Heads.Load(grain)
 		must(err)
 		return h.Seq != 0
 	}
@@ -35,7 +35,7 @@ func TestHeadFilter(t *testing.T) {
 		if exists(name("added", i)) || !exists(name("stored", stored-1-i)) {
 			t.Fatalf("load %d is wrong", i)
 		}
-		x.newSlot(name("added", i)).Head = head
+		x.Heads.newSlot(name("added", i)).Head = head
 		if i%100 == 99 {
 			must(x.Checkpoint(0, 0))
 		}
@@ -46,9 +46,9 @@ func TestHeadFilter(t *testing.T) {
 		if !exists(name("stored", i)) || exists(name("added", i)) != (i < added) {
 			t.Fatalf("grain %d is wrong", i)
 		}
-		before := x.headFilter.misses
+		before := x.Heads.filter.misses
 		exists(name("absent", i))
-		lookups += x.headFilter.misses - before
+		lookups += x.Heads.filter.misses - before
 	}
 	if lookups > stored/50 {
 		t.Errorf("%d of %d absent grains were looked up on disk", lookups, stored)

@@ -83,27 +83,27 @@ func storedHeadSnapshot(r pebble.Reader, shard uint64, grain []byte) (headSnapsh
 	return decodeHeadSnapshot(h, rest)
 }
 
-func (x *Index) headSnapshot(grain []byte) (headSnapshot, error) {
-	if slot, changed := x.heads[string(grain)]; changed {
+func (x *Heads) snapshot(grain []byte) (headSnapshot, error) {
+	if slot, changed := x.changed[string(grain)]; changed {
 		return slot.snapshot, nil
 	}
 	return storedHeadSnapshot(x.store.db, x.shard, grain)
 }
 
-// applyHeadSnapshot replaces a grain's head. The state aliases the entry, which stays until the next checkpoint.
-func (x *Index) applyHeadSnapshot(index uint64, r *entry.Record, extension []byte) error {
+// applySnapshot replaces a grain's head. The state aliases the entry, which stays until the next checkpoint.
+func (x *Heads) applySnapshot(index uint64, r *entry.Record, extension []byte) error {
 	last, _, err := entry.ConsumeHeadSnapshot(extension)
 	if err != nil || last.Back >= index || r.Snapshot.Chunks != 1 {
 		return fmt.Errorf("%w: malformed head snapshot of %s/%s", entry.ErrCorrupt, r.Kind, r.Key)
 	}
-	if !x.hasHeadSnapshots {
+	if !x.hasSnapshots {
 		if err := x.store.raiseFormat(headSnapshotFormat); err != nil {
 			return err
 		}
-		x.hasHeadSnapshots = true
+		x.hasSnapshots = true
 	}
 	grain := x.grain(r)
-	slot := x.heads[string(grain)]
+	slot := x.changed[string(grain)]
 	if slot == nil {
 		slot = x.newSlot(grain)
 	}
@@ -111,20 +111,6 @@ func (x *Index) applyHeadSnapshot(index uint64, r *entry.Record, extension []byt
 		Head: Head{r.Seq, index - last.Back, r.Time - int64(last.Age)},
 		snapshot: headSnapshot{last: last, at: SnapshotPointer{r.Seq, index, r.Ordinal, r.Time}, logic: r.Logic,
 			checksum: uint32(r.Snapshot.Digest), data: r.Payload},
-	}
-	return nil
-}
-
-// spill moves the snapshot out of a head that is about to be overwritten.
-func (x *Index) spill(grain []byte) error {
-	s, err := x.headSnapshot(grain)
-	if err != nil || !s.present() {
-		return err
-	}
-	name := string(grain)
-	x.snapshots[name] = append(x.snapshots[name], s.at)
-	if s.last.Exclusive || x.belowFloor(s.at.Index) { // no later floor step would pin it
-		x.spilled[name] = append(x.spilled[name], Pair{pinKey(x.shard, grain, pinState, s.at.Index), s.excerpt(grain)})
 	}
 	return nil
 }

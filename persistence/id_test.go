@@ -20,14 +20,14 @@ func TestLongIDsExpireWithTheirResults(t *testing.T) {
 			w.Index = ask(w.store)
 		}
 		oldest := max(seq, 33) - 32
-		k, found, err := w.LongID(IDHash(grain, "", bigEndian(oldest)), w.time)
+		k, found, err := w.IDs.FindLong(IDHash(grain, "", bigEndian(oldest)), w.time)
 		noError(t, err)
-		receipts, err := w.IDReceipts(k.Index)
+		receipts, err := w.Receipts.OfIDs(k.Index)
 		noError(t, err)
-		outcome, _, err := w.Outcome(grain, oldest)
+		outcome, _, err := w.Receipts.Outcome(grain, oldest)
 		noError(t, err)
-		if !found || len(receipts) != 1 || outcome == nil || len(w.filters) > 3 {
-			t.Fatalf("day %d: found %t, receipts %v, outcome %v, %d filters", seq, found, receipts, outcome, len(w.filters))
+		if !found || len(receipts) != 1 || outcome == nil || len(w.IDs.filters) > 3 {
+			t.Fatalf("day %d: found %t, receipts %v, outcome %v, %d filters", seq, found, receipts, outcome, len(w.IDs.filters))
 		}
 	}
 	byType := map[byte]int{}
@@ -43,12 +43,12 @@ func TestNewIDsSeldomReadAMonthOfIDs(t *testing.T) {
 	const ids, fresh = 60_000, 1000
 	w := newScribe(t)
 	for i := range ids {
-		w.noteID(filterHash(i), Known{Long: true, Time: w.time - longWindowMicros/ids*int64(i)})
+		w.IDs.note(filterHash(i), Known{Long: true, Time: w.time - longWindowMicros/ids*int64(i)})
 	}
 	reads := 0
-	for bucket := range w.filters {
+	for bucket := range w.IDs.filters {
 		for i := range fresh {
-			if !w.surelyNew(bucket, filterHash(-1-i)) {
+			if !w.IDs.surelyNew(bucket, filterHash(-1-i)) {
 				reads++
 			}
 		}

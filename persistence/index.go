@@ -4,8 +4,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 
 	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2"
@@ -14,23 +12,6 @@ import (
 	"github.com/granary-dev/granary/internal/entry"
 	"github.com/granary-dev/granary/persistence/journal"
 )
-
-// Mark is the place of one send: the effect of a record. It orders what a target took in from a source.
-type Mark struct {
-	Index           uint64
-	Ordinal, Effect uint32
-}
-
-// Less orders the sends of one source.
-func (m Mark) Less(o Mark) bool {
-	if m.Index != o.Index {
-		return m.Index < o.Index
-	}
-	if m.Ordinal != o.Ordinal {
-		return m.Ordinal < o.Ordinal
-	}
-	return m.Effect < o.Effect
-}
 
 // applied is the value of the applied key.
 type applied struct {
@@ -52,58 +33,73 @@ func (s *Store) loadApplied(shard uint64) (applied, error) {
 	return a, nil
 }
 
-// Index is what is derived from the committed entries of one shard: where grains, snapshots and ids are, and how far
-// producers and sending shards have come. What changed since the last checkpoint is in memory, the rest on disk. It
-// belongs to the goroutine of the shard.
+// Index is what is derived from the committed entries of one shard. Each family of keys is a field with its own state
+// and reads. Index keeps the applied position, passes each record to the families that it concerns, and commits their
+// changes together.
+//
+// The owner calls [Index.Apply] for each committed entry in order, and [Index.Checkpoint] when [Index.Pending] has
+// grown enough. Between calls, every family reads as of the applied index: changes since the last checkpoint come
+// from memory, the rest from the store.
+//
+// An Index belongs to the goroutine of the shard. Neither it nor a family may be copied.
 type Index struct {
-	store   *Store
-	shard   uint64
-	at      applied
-	descent descent
-	lifecycle
+	core
 
-	heads     map[string]*headSlot
-	snapshots map[string][]SnapshotPointer
-	spilled   map[string][]Pair // pins of snapshots that have left their heads
-	ids       map[uint64]Known
-	forgotten map[uint64]bool    // ids whose keys the next checkpoint deletes
-	longKept  uint64             // long buckets below this one are deleted
-	replies   map[string]replyAt // by the end of their keys
-	filters   map[uint64]*filter // by bucket; a bucket without one is empty
-	learn     uint64             // the bucket whose ids are to be learned next
-	dropped   int64              // buckets below this one are deleted; each further range deletion would slow reads
-	inbox     map[uint64]Mark
-	inboxNew  map[uint64]bool
-	producers map[string]*producerSlot
-	outbox    uint64
-	timers    timers
-	logic     map[string]*logic     // by kind
-	newest    *logic                // of the last record
-	dead      map[string]deadLetter // by grain and seq, as in keys
-	deadOpen  int                   // dead letters that are open
-	records   int                   // applied since the last checkpoint
-	bytes     int
-	recent    []recentEntry // the entries behind the last checkpoint, consecutive
-	opened    opened        // some of those before it
+	Entries     Entries
+	Heads       Heads
+	Snapshots   Snapshots
+	IDs         IDs
+	Replies     Replies
+	Producers   Producers
+	Inbox       Inbox
+	Outbox      Outbox
+	Timers      Timers
+	DeadLetters DeadLetters
+	Logic       LogicVersions
+	Splits      Splits
 
-	headFilter       headFilter
-	hasHeadSnapshots bool // the store's format is known to allow them
+	// The families of format 3, which let a shard truncate its log.
+	Pins     Pins
+	Receipts Receipts
+	Erasures Erasures
+	Archive  Archive
+	Local    Local
+	upgraded bool // the shard has applied a storage record, and has their keys
 
-	reader   entry.Reader
-	record   entry.Record
-	keyBuf   []byte
-	valueBuf []byte
-	order    []string      // grains whose heads a checkpoint writes
-	states   *pebble.Batch // states and other writes for the next checkpoint
-	stated   int           // bytes of them at the last checkpoint; there will be about as many for the next
+	// Buckets below these are deleted; each further range deletion would slow reads.
+	oldestBucket int64
+	oldestLong   uint64
+
+	// The current entry, and what is left to do at its end.
+	reader          entry.Reader
+	record          entry.Record
+	deleted         map[string]bool // grains to drop
+	dirty, needSync bool
 }
 
-// recentEntry is an entry whose bytes were checked when it was applied.
-type recentEntry struct {
-	term      uint64
-	typ       raftpb.EntryType
-	data      []byte
-	directory *entry.Directory // once it was asked for
+// newIndex connects the families, which are still empty.
+func newIndex(s *Store, shard uint64, at applied) *Index {
+	x := &Index{core: core{store: s, shard: shard, at: at}, deleted: map[string]bool{}}
+	c, splits, entries, heads := &x.core, &x.Splits, &x.Entries, &x.Heads
+	x.Entries = Entries{core: c, splits: splits, opened: opened{shard: shard, room: s.opened}}
+	x.Heads = Heads{core: c, splits: splits, changed: map[string]*headSlot{}}
+	x.Snapshots = Snapshots{core: c, heads: heads, added: map[string][]SnapshotPointer{}, spilled: map[string][]Pair{}}
+	x.IDs = IDs{core: c, added: map[uint64]Known{}, forgotten: map[uint64]bool{}, filters: map[uint64]*filter{}}
+	x.Replies = Replies{core: c, added: map[string]replyAt{}}
+	x.Producers = Producers{core: c, changed: map[string]*Producer{}}
+	x.Inbox = Inbox{core: c, marks: map[uint64]Mark{}, changed: map[uint64]bool{}}
+	x.Outbox = Outbox{core: c}
+	x.Timers = Timers{core: c, splits: splits, entries: entries, changed: map[string]*timerSlot{}}
+	x.DeadLetters = DeadLetters{core: c, splits: splits, entries: entries, changed: map[string]deadLetter{}}
+	x.Logic = LogicVersions{core: c, entries: entries, kinds: map[string]*logic{}}
+	x.Splits = Splits{core: c}
+	x.Pins = Pins{core: c, splits: splits, entries: entries, heads: heads, snapshots: &x.Snapshots}
+	x.Receipts = Receipts{core: c}
+	x.Erasures = Erasures{core: c, added: map[string]Erasure{}}
+	x.Archive = Archive{core: c, erasures: &x.Erasures, local: &x.Local}
+	x.Local = Local{core: c, splits: splits}
+	x.oldestLong = x.oldestLongBucket()
+	return x
 }
 
 // OpenIndex opens the derived state of a shard at its last checkpoint. The entries behind it must be applied next. A shard
@@ -117,49 +113,27 @@ func (s *Store) OpenIndex(shard, voter uint64) (*Index, error) {
 	if a.conf == nil {
 		a.conf = firstConf(voter)
 	}
-	x := &Index{store: s, shard: shard, at: a, heads: map[string]*headSlot{}, snapshots: map[string][]SnapshotPointer{},
-		ids: map[uint64]Known{}, replies: map[string]replyAt{}, filters: map[uint64]*filter{}, inbox: map[uint64]Mark{}, inboxNew: map[uint64]bool{}, producers: map[string]*producerSlot{},
-		timers: timers{changed: map[string]*timerSlot{}}, opened: opened{shard: shard, room: s.opened}}
-	x.spilled, x.forgotten = map[string][]Pair{}, map[uint64]bool{}
-	x.longKept = x.oldestLongBucket()
+	x := newIndex(s, shard, a)
 	s.opened.begin(shard, s.shards)
-	if x.descent, err = s.loadDescent(shard); err != nil {
+	if x.Splits.descent, err = s.loadDescent(shard); err != nil {
 		return nil, fmt.Errorf("shard %d: %w", shard, err)
 	}
-	if err := x.scan(key(shard, keyInbox), func(rest, v []byte) error {
-		f := values{buf: v}
-		m := Mark{f.uv(), uint32(f.uv()), uint32(f.uv())}
-		if f.bad || len(rest) != 8 {
-			return entry.ErrCorrupt
-		}
-		x.inbox[binary.BigEndian.Uint64(rest)] = m
-		return nil
-	}); err != nil {
+	if err := x.Inbox.open(); err != nil {
 		return nil, fmt.Errorf("shard %d: inbox: %w", shard, err)
 	}
-	if err := errors.Join(x.openLifecycle(), x.openFilters()); err != nil {
+	if err := errors.Join(x.openLifecycle(), x.IDs.open()); err != nil {
 		return nil, fmt.Errorf("shard %d: %w", shard, err)
 	}
-	if err := x.openLogic(); err != nil {
+	if err := x.Logic.open(); err != nil {
 		return nil, fmt.Errorf("shard %d: kind versions: %w", shard, err)
 	}
-	if err := x.openDead(); err != nil {
+	if err := x.DeadLetters.open(); err != nil {
 		return nil, fmt.Errorf("shard %d: dead letter index: %w", shard, err)
 	}
-	v, err := s.get(key(shard, keyOutbox))
-	if err != nil {
+	if err := x.Outbox.open(); err != nil {
 		return nil, fmt.Errorf("shard %d: outbox: %w", shard, err)
 	}
-	if v != nil {
-		f := values{buf: v}
-		x.outbox = f.uv()
-	}
 	return x, nil
-}
-
-// scan calls fn for each key that begins with prefix, with what follows the prefix. Both slices are valid in fn only.
-func (x *Index) scan(prefix []byte, fn func(rest, value []byte) error) error {
-	return scan(x.store.db, prefix, fn)
 }
 
 // Applied is the index of the last entry applied, and its term.
@@ -204,9 +178,9 @@ func (x *Index) Apply(e *raftpb.Entry, visit func(*entry.Record)) error {
 			return fmt.Errorf("shard %d index %d: %w", x.shard, e.GetIndex(), err)
 		}
 		x.at.conf = conf
-		x.local.noteReplicas(conf)
+		x.Local.state.noteReplicas(conf)
 	}
-	x.recent = append(x.recent, recentEntry{term: e.GetTerm(), typ: e.GetType(), data: data})
+	x.Entries.note(e)
 	if e.GetType() != raftpb.EntryNormal {
 		x.at.index, x.at.term = e.GetIndex(), e.GetTerm()
 		return nil
@@ -241,7 +215,7 @@ func (x *Index) Apply(e *raftpb.Entry, visit func(*entry.Record)) error {
 	x.at.index, x.at.term, x.at.lastData = h.Index, h.Term, h.Index
 	x.at.digest = ChainDigest(x.at.digest, data)
 	x.bytes += len(data)
-	x.local.unsealed += uint64(len(data))
+	x.Local.state.unsealed += uint64(len(data))
 	return x.finishEntry()
 }
 
@@ -258,12 +232,7 @@ func ChainDigest(before uint64, data []byte) uint64 {
 	return xxhash.Sum64(b[:])
 }
 
-func (x *Index) noteSnapshot(r *entry.Record, index uint64) {
-	grain := x.grain(r)
-	p := SnapshotPointer{Seq: r.Seq, Index: index, Ordinal: r.Ordinal, Time: r.Time}
-	x.snapshots[string(grain)] = append(x.snapshots[string(grain)], p)
-}
-
+// apply passes a record to the families that it concerns.
 func (x *Index) apply(h *entry.Header, r *entry.Record) error {
 	x.records++
 	switch r.Type {
@@ -271,236 +240,150 @@ func (x *Index) apply(h *entry.Header, r *entry.Record) error {
 		return x.applyMaintenance(r)
 	case entry.CompactionMark:
 	default:
-		x.local.lastEvent = h.Index
+		x.Local.state.lastEvent = h.Index
 	}
 	x.at.lastTime = max(x.at.lastTime, r.Time)
 	switch r.Type {
 	case entry.Input, entry.Void, entry.DeadLetter, entry.Timer, entry.Replacement:
 		if r.Has(entry.ExtensionSpill) {
-			if err := x.spill(x.grain(r)); err != nil {
+			if err := x.Snapshots.spill(x.grain(r)); err != nil {
 				return err
 			}
 		}
 		if r.SeekPoint() {
-			x.noteSnapshot(r, h.Index)
+			x.Snapshots.note(r, h.Index)
 		}
 	case entry.Snapshot:
 		if extension, ok := r.Extension(entry.ExtensionHead); ok {
-			return x.applyHeadSnapshot(h.Index, r, extension)
+			return x.Heads.applySnapshot(h.Index, r, extension)
 		}
 		if r.Snapshot.Chunk == 1 {
-			x.noteSnapshot(r, h.Index)
+			x.Snapshots.note(r, h.Index)
 		}
 		return nil
 	case entry.Tombstone:
-		x.noteErasure(r, h.Index, h.Index)
+		x.erase(r, h.Index, h.Index)
 	case entry.Erase:
-		if !x.Owns(x.grain(r)) { // the owner has the tombstone, and may have a new grain of that name
-			x.noteErasure(r, r.Seq, h.Index)
+		if !x.Splits.Owns(x.grain(r)) { // the owner has the tombstone, and may have a new grain of that name
+			x.erase(r, r.Seq, h.Index)
 		}
 		return nil
 	case entry.CompactionMark:
 		return nil
 	case entry.Session:
-		p, err := x.producer(r.Producer)
-		if err != nil {
-			return err
-		}
-		p.Epoch, p.Time = max(p.Epoch, r.Epoch), r.Time
-		return nil
+		return x.Producers.applySession(r)
 	case entry.Expiry:
-		x.producers[r.Producer] = &producerSlot{changed: true}
-		return x.removePrefix(producerReceipts(nil, x.shard, r.Producer), nil)
+		return x.Producers.applyExpiry(r)
 	case entry.LogicChange:
-		return x.raised(r, h.Index)
+		return x.Logic.raised(r, h.Index)
 	case entry.Answer:
-		x.takenIn(r)
-		x.noteReply(r, h.Index)
+		x.Inbox.note(r)
+		x.Replies.note(r, h.Index)
 		return nil
 	case entry.Settlement:
-		return x.settled(r)
+		return x.DeadLetters.settle(r)
 	case entry.Split:
-		return x.divide(h.Index, r)
+		return x.split(h.Index, r)
 	default:
 		return fmt.Errorf("%v: %w", r.Type, entry.ErrTooNew)
 	}
 	grain := x.grain(r)
-	// a head is written without being read: for a grain that is seldom touched the read would cost more than all the rest
-	if head, ok := x.heads[string(grain)]; !ok {
-		x.newSlot(grain).Head = Head{r.Seq, h.Index, r.Time}
-	} else if r.Seq != head.Seq+1 {
-		return fmt.Errorf("%w: seq %d of %s/%s follows %d", entry.ErrCorrupt, r.Seq, r.Kind, r.Key, head.Seq)
-	} else {
-		*head = headSlot{Head: Head{r.Seq, h.Index, r.Time}} // a state that was to go with the head is one of the past now
+	if err := x.Heads.apply(grain, h.Index, r); err != nil {
+		return err
 	}
 	if r.Logic != 0 {
-		x.ran(r.Kind, r.Logic, h.Index)
+		x.Logic.ran(r.Kind, r.Logic, h.Index)
 	}
 	if r.Type == entry.DeadLetter {
-		x.died(h.Index, r)
+		x.DeadLetters.note(h.Index, r)
 	}
 	if r.Timer != 0 || len(r.Effects) > 0 {
-		if err := x.noteTimers(h, r, grain); err != nil {
+		if err := x.Timers.apply(h, r, grain); err != nil {
 			return err
 		}
 	}
-	x.forgetIDs(r)
+	x.IDs.forget(r)
 	switch {
 	case r.Sequence != 0:
-		p, err := x.producer(r.Producer)
-		if err != nil {
-			return err
-		}
-		p.Note(r.Epoch, r.Sequence, h.Index, r.Time)
+		return x.Producers.applyEvent(h.Index, r)
 	case r.Sender.Kind != "" && !r.Cause.IsZero(): // without a cause, it was taken in before and is run again
-		x.takenIn(r)
+		x.Inbox.note(r)
 	case len(r.ID) > 0:
 		k := KnownOf(r)
 		k.Index, k.Ordinal = h.Index, r.Ordinal
-		x.noteID(IDHash(grain, r.Source, r.ID), k)
+		x.IDs.note(IDHash(grain, r.Source, r.ID), k)
 	}
 	return nil
 }
 
-// takenIn moves the inbox on to what another grain sent.
-func (x *Index) takenIn(r *entry.Record) {
-	x.inbox[r.Cause.Lineage] = Mark{r.Cause.Index, r.Cause.Ordinal, r.Sender.Effect}
-	x.inboxNew[r.Cause.Lineage] = true
-}
-
-func (x *Index) grain(r *entry.Record) []byte {
-	x.keyBuf = AppendGrain(x.keyBuf[:0], r.Tenant, r.Kind, r.Key)
-	return x.keyBuf
-}
-
-// Inbox returns how far the sends of a source shard were taken in.
-func (x *Index) Inbox(lineage uint64) Mark { return x.inbox[lineage] }
-
-// Outbox returns the index up to which all sends were taken in by their targets, at least.
-func (x *Index) Outbox() uint64 { return x.outbox }
-
-// RaiseOutbox tells of an index up to which all sends were taken in by their targets. It is stored with the next checkpoint.
-func (x *Index) RaiseOutbox(index uint64) {
-	applied, _ := x.Applied()
-	x.outbox = max(x.outbox, min(index, applied))
+// split applies a split record. The sends up to it are for the shard with the lower half to deliver.
+func (x *Index) split(index uint64, r *entry.Record) error {
+	upper, err := x.Splits.apply(index, r)
+	if err != nil {
+		return err
+	}
+	if upper {
+		x.Outbox.delivered = index
+	}
+	return x.DeadLetters.recount()
 }
 
 // Pending is how much was applied since the last checkpoint; the bytes are those of entries and states.
 func (x *Index) Pending() (records, bytes int) { return x.records, x.bytes }
 
-// Changed calls fn for each grain (in the form of [AppendGrain]) that got records since the last checkpoint.
-func (x *Index) Changed(fn func(grain string, seq uint64)) {
-	for g, h := range x.heads {
-		fn(g, h.Seq)
-	}
-}
-
 // Checkpoint writes all that changed since the last one, without a sync, and forgets it from memory. outbox is the new
 // value of the outbox cursor. Ids and replies in buckets that end before idsBefore (journal time) are dropped.
 func (x *Index) Checkpoint(outbox uint64, idsBefore int64) error {
-	x.checkpointLifecycle(idsBefore)
-	x.checkpointIDs()
-	x.store.spans.note(x.shard, x.local.unsealed)
-	b := x.states
-	x.states, x.stated = nil, 0
-	if b != nil {
-		x.stated = b.Len()
-	} else {
-		b = x.store.NewBatch()
+	oldest := idsBefore / bucketMicros
+	if x.upgraded {
+		x.set(key(x.shard, keyFloor), x.floor.append(nil))
+		x.set(key(x.shard, keyLocal), x.Local.state.append(nil))
+		x.Receipts.expire(oldest)
 	}
+	x.IDs.write()
+	if long := x.oldestLongBucket(); long > x.oldestLong {
+		x.oldestLong = long
+		x.IDs.expireLong(long)
+		x.Receipts.expireLong(long)
+	}
+	x.store.spans.note(x.shard, x.Local.UnsealedBytes())
+
+	b := x.takeBatch()
 	defer b.Close()
-	var k, v []byte
-	put := func(err error) {
-		if err != nil {
-			panic(err) // a batch in memory cannot fail
-		}
+	x.Heads.write(b)
+	x.Snapshots.write(b)
+	x.Inbox.write(b)
+	x.Producers.write(b)
+	x.Replies.write(b)
+	mustWrite(x.Timers.write(b))
+	x.Logic.write(b)
+	x.DeadLetters.write(b)
+	x.Splits.write(b)
+	if oldest > x.oldestBucket {
+		x.oldestBucket = oldest
+		x.IDs.expire(b, uint64(oldest))
+		x.Replies.expire(b, uint64(oldest))
 	}
-	x.order = x.order[:0]
-	for grain, h := range x.heads {
-		if !h.inline {
-			x.order = append(x.order, grain)
-		}
-	}
-	slices.Sort(x.order) // neighbours are cheaper to put into the table in memory
-	for _, grain := range x.order {
-		k = append(appendPrefix(k[:0], x.shard, keyHead), grain...)
-		slot := x.heads[grain]
-		v = slot.snapshot.append(slot.append(v[:0]))
-		put(b.Set(k, v, nil)) // behind one with a state of the past, if that is in the batch
-	}
-	clear(x.order)
-	for grain, ps := range x.snapshots {
-		for _, p := range ps {
-			v = appendUvs(v[:0], p.Index, uint64(p.Ordinal), uint64(p.Time))
-			put(b.Set(snapKey(x.shard, []byte(grain), p.Seq), v, nil))
-		}
-	}
-	for _, pins := range x.spilled {
-		for _, pin := range pins {
-			put(b.Set(pin.Key, pin.Value, nil))
-		}
-	}
-	for lineage := range x.inboxNew {
-		m := x.inbox[lineage]
-		k = binary.BigEndian.AppendUint64(appendPrefix(k[:0], x.shard, keyInbox), lineage)
-		put(b.Set(k, appendUvs(v[:0], m.Index, uint64(m.Ordinal), uint64(m.Effect)), nil))
-	}
-	for id, p := range x.producers {
-		k = append(appendPrefix(k[:0], x.shard, keyProducer), id...)
-		switch {
-		case !p.changed:
-		case p.Producer == nil:
-			put(b.Delete(k, nil))
-		default:
-			v = appendUvs(v[:0], p.Epoch, p.Watermark, uint64(p.Time), uint64(len(p.Recent)))
-			for _, r := range p.Recent {
-				v = appendUvs(v, r.Last, r.Index)
-			}
-			put(b.Set(k, v, nil))
-		}
-	}
-	for rest, at := range x.replies {
-		put(b.Set(append(replyKey(k[:0], x.shard, uint64(at.time/bucketMicros)), rest...), appendUvs(v[:0], at.index, uint64(at.ordinal)), nil))
-	}
-	put(x.checkpointTimers(b))
-	for kind, l := range x.logic {
-		k = append(appendPrefix(k[:0], x.shard, keyLogic), kind...)
-		v = l.append(v[:0])
-		put(b.Set(k, v, nil))
-	}
-	x.writeDead(b)
-	if x.descent.divided {
-		put(b.Set(key(x.shard, keyDescent), x.descent.append(v[:0]), nil))
-	}
-	if oldest := idsBefore / bucketMicros; oldest > x.dropped {
-		x.dropped = oldest
-		put(b.DeleteRange(idKey(nil, x.shard, 0, 0), idKey(nil, x.shard, uint64(oldest), 0), nil))
-		put(b.DeleteRange(replyKey(nil, x.shard, 0), replyKey(nil, x.shard, uint64(oldest)), nil))
-		maps.DeleteFunc(x.filters, func(bucket uint64, _ *filter) bool { return bucket < uint64(oldest) })
-	}
-	x.outbox = max(outbox, x.floor.Index) // the floor passes only delivered sends
-	put(b.Set(key(x.shard, keyOutbox), appendUvs(v[:0], x.outbox), nil))
-	v, err := x.at.append(v[:0])
+	x.Outbox.write(b, outbox)
+	v, err := x.at.append(x.valueBuf[:0])
 	if err != nil {
 		return err
 	}
-	put(b.Set(key(x.shard, keyApplied), v, nil))
+	x.valueBuf = v
+	mustWrite(b.Set(key(x.shard, keyApplied), v, nil))
 	if err := b.Commit(pebble.NoSync); err != nil {
 		return fmt.Errorf("shard %d: checkpoint: %w", x.shard, err)
 	}
-	x.releaseSlots()
-	clear(x.snapshots)
-	clear(x.spilled)
-	clear(x.ids)
-	clear(x.forgotten)
-	clear(x.replies)
-	clear(x.inboxNew)
-	clear(x.producers)
-	clear(x.dead)
-	clear(x.timers.changed)
+
+	x.Heads.reset()
+	x.Snapshots.reset()
+	x.IDs.reset()
+	x.Replies.reset()
+	x.Inbox.reset()
+	x.Producers.reset()
+	x.DeadLetters.reset()
+	x.Timers.reset()
+	x.Entries.reset()
 	x.records, x.bytes = 0, 0
-	clear(x.recent)
-	x.recent = x.recent[:0]
-	x.opened.rest()
 	return nil
 }

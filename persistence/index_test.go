@@ -242,15 +242,16 @@ func TestStateIsStoredWithCare(t *testing.T) {
 			grain := AppendGrain(nil, "", "k", "a")
 			head := Head{Seq: 70, Last: 12, Time: 6}
 			want := State{Seq: 70, Logic: 3, Snapshot: SnapshotPointer{Seq: 64, Index: 9, Ordinal: 2, Time: 5}, Data: bytes.Repeat([]byte("s"), test.size)}
-			x.heads[string(grain)] = &headSlot{Head: head}
-			want.Inline = x.PutState(grain, head, want, true)
-			if _, got, err := x.Load(grain); err != nil || got.Seq != 0 {
+			x.Heads.changed[string(grain)] = &headSlot{Head: head}
+			want.Inline = x.Heads.PutState(grain, head, want, true)
+			if _, got, err := x.Heads.Load(grain); err != nil || got.Seq != 0 {
 				t.Fatalf("before the checkpoint: %+v %v", got, err)
 			}
 			if err := x.Checkpoint(0, 0); err != nil {
 				t.Fatal(err)
 			}
-			if h, got, err := x.Load(grain); err != nil || h != head || !same(got, want) || got.Inline != (test.typ == keyHead) {
+			h, got, err := x.Heads.Load(grain)
+			if err != nil || h != head || !same(got, want) || got.Inline != (test.typ == keyHead) {
 				t.Fatalf("%+v %+v %v", h, got, err)
 			}
 			at := append(key(1, test.typ), grain...)
@@ -265,7 +266,7 @@ func TestStateIsStoredWithCare(t *testing.T) {
 					if err := s.db.Set(at, flipped, pebble.NoSync); err != nil {
 						t.Fatal(err)
 					}
-					h, got, err := x.Load(grain)
+					h, got, err := x.Heads.Load(grain)
 					if err == nil && got.Seq != 0 && (got.Seq != want.Seq || !bytes.Equal(got.Data, want.Data) || got.Inline && got.Seq != h.Seq) {
 						t.Errorf("bit %d of byte %d is flipped: served as %+v", bit, i, got)
 					}
@@ -275,7 +276,7 @@ func TestStateIsStoredWithCare(t *testing.T) {
 				if err := s.db.Set(at, v[:n], pebble.NoSync); err != nil {
 					t.Fatal(err)
 				}
-				if _, got, err := x.Load(grain); err == nil && got.Seq != 0 {
+				if _, got, err := x.Heads.Load(grain); err == nil && got.Seq != 0 {
 					t.Errorf("%d of %d bytes are served as %+v", n, len(v), got)
 				}
 			}
@@ -290,7 +291,7 @@ func TestLoadNeedsNoOldHead(t *testing.T) {
 	x := ask(s)
 	grain := AppendGrain(nil, "", "k", "a")
 	beside := State{Seq: 60, Logic: 1, Data: []byte("beside")}
-	x.PutState(grain, Head{Seq: 70}, beside, true)
+	x.Heads.PutState(grain, Head{Seq: 70}, beside, true)
 	if err := x.Checkpoint(0, 0); err != nil {
 		t.Fatal(err)
 	}
@@ -298,8 +299,8 @@ func TestLoadNeedsNoOldHead(t *testing.T) {
 		t.Fatal(err)
 	}
 	head := Head{Seq: 71, Last: 13, Time: 7}
-	x.heads[string(grain)] = &headSlot{Head: head}
-	if h, got, err := x.Load(grain); err != nil || h != head || !same(got, beside) {
+	x.Heads.changed[string(grain)] = &headSlot{Head: head}
+	if h, got, err := x.Heads.Load(grain); err != nil || h != head || !same(got, beside) {
 		t.Errorf("%+v %+v %v", h, got, err)
 	}
 }
@@ -348,7 +349,7 @@ func TestInlineStateIsOfItsHead(t *testing.T) {
 	grain := AppendGrain(nil, "", "k", "a")
 	head := Head{Seq: 70, Last: 12, Time: 6}
 	beside := State{Seq: 60, Logic: 1, Data: []byte("beside")}
-	if x.PutState(grain, head, beside, true) {
+	if x.Heads.PutState(grain, head, beside, true) {
 		t.Fatal("a state of the past is in the head")
 	}
 	if err := x.Checkpoint(0, 0); err != nil {
@@ -363,10 +364,10 @@ func TestInlineStateIsOfItsHead(t *testing.T) {
 		if seq == head.Seq {
 			want, want.Inline = inline, true
 		}
-		if h, got, err := x.Load(grain); err != nil || h != head || !same(got, want) {
+		if h, got, err := x.Heads.Load(grain); err != nil || h != head || !same(got, want) {
 			t.Errorf("an inline state of seq %d: %+v %+v %v, want %+v", seq, h, got, err, want)
 		}
-		if h, err := x.Head(grain); err != nil || h != head {
+		if h, err := x.Heads.Get(grain); err != nil || h != head {
 			t.Errorf("an inline state of seq %d: head %+v %v", seq, h, err)
 		}
 	}
@@ -446,22 +447,24 @@ func TestCorruptDerivedKeysAreNamed(t *testing.T) {
 		{"applied", key(1, keyApplied), func(s *Store) error { _, err := s.OpenIndex(1, 1); return err }},
 		{"inbox", binary.BigEndian.AppendUint64(key(1, keyInbox), 1), func(s *Store) error { _, err := s.OpenIndex(1, 1); return err }},
 		{"hard", key(1, keyHard), func(s *Store) error { _, err := s.OpenLog(1, 1); return err }},
-		{"head", append(key(1, keyHead), grain...), func(s *Store) error { _, err := ask(s).Head(grain); return err }},
-		{"load", append(key(1, keyHead), grain...), func(s *Store) error { _, _, err := ask(s).Load(grain); return err }},
-		{"list", append(key(1, keyHead), grain...), func(s *Store) error { _, err := ask(s).List("", "k", "", "", 1); return err }},
-		{"snap", snapKey(1, grain, 3), func(s *Store) error { _, _, err := ask(s).Snapshots(grain, 5); return err }},
-		{"producer", append(key(1, keyProducer), 'p'), func(s *Store) error { _, err := ask(s).Producer("p"); return err }},
-		{"idle producers", append(key(1, keyProducer), 'p'), func(s *Store) error { _, err := ask(s).IdleProducers(1); return err }},
+		{"head", append(key(1, keyHead), grain...), func(s *Store) error { _, err := ask(s).Heads.Get(grain); return err }},
+		{"load", append(key(1, keyHead), grain...), func(s *Store) error { _, _, err := ask(s).Heads.Load(grain); return err }},
+		{"list", append(key(1, keyHead), grain...), func(s *Store) error { _, err := ask(s).Heads.List("", "k", "", "", 1); return err }},
+		{"snap", snapKey(1, grain, 3), func(s *Store) error { _, _, err := ask(s).Snapshots.BySeq(grain, 5); return err }},
+		{"producer", append(key(1, keyProducer), 'p'),
+			func(s *Store) error { _, err := ask(s).Producers.Get("p"); return err }},
+		{"idle producers", append(key(1, keyProducer), 'p'),
+			func(s *Store) error { _, err := ask(s).Producers.Idle(1); return err }},
 		{"logic", append(key(1, keyLogic), 'k'), func(s *Store) error { _, err := s.OpenIndex(1, 1); return err }},
 		{"dead", key(1, keyDead), func(s *Store) error { _, err := s.OpenIndex(1, 1); return err }},
-		{"dead letter", append(key(1, keyDead), deadName(nil, "", "k", []byte("a"), 3)...), func(s *Store) error { _, _, err := ask(s).DeadLetter("k", "a", 3); return err }},
+		{"dead letter", append(key(1, keyDead), deadName(nil, "", "k", []byte("a"), 3)...), func(s *Store) error { _, _, err := ask(s).DeadLetters.Get("k", "a", 3); return err }},
 		{"dead letters", append(key(1, keyDead), deadName(nil, "", "k", []byte("a"), 3)...), func(s *Store) error {
-			_, err := ask(s).DeadLetters("", "", DeadLetter{}, 1)
+			_, err := ask(s).DeadLetters.List("", "", DeadLetter{}, 1)
 			return err
 		}},
-		{"timer", timerGrainKey(nil, 1, timerName("a", 1)), func(s *Store) error { _, err := ask(s).Timers(TimerRange{Kind: "k"}, 1); return err }},
-		{"timer without its twin", timerDueKey(nil, 1, 5, timerName("a", 1)), func(s *Store) error { _, err := ask(s).Due(5, nil, 1); return err }},
-		{"id", idKey(nil, 1, 0, 7), func(s *Store) error { _, _, err := ask(s).ID(7, 0, 1); return err }},
+		{"timer", timerGrainKey(nil, 1, timerName("a", 1)), func(s *Store) error { _, err := ask(s).Timers.List(TimerRange{Kind: "k"}, 1); return err }},
+		{"timer without its twin", timerDueKey(nil, 1, 5, timerName("a", 1)), func(s *Store) error { _, err := ask(s).Timers.Due(5, nil, 1); return err }},
+		{"id", idKey(nil, 1, 0, 7), func(s *Store) error { _, _, err := ask(s).IDs.Find(7, 0, 1); return err }},
 	} {
 		s := openStore(t, vfs.NewMem())
 		if err := s.db.Set(test.key, []byte{0x80}, pebble.NoSync); err != nil {

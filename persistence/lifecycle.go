@@ -7,61 +7,26 @@ import (
 	"github.com/granary-dev/granary/internal/entry"
 )
 
-// lifecycle is the part of an [Index] that storage records change.
-type lifecycle struct {
-	upgraded bool // the shard has applied a storage record, and has the keys of format 3
-	manifest Manifest
-	floor    floorState
-	local    localState
-	expired  int64      // ids and results in buckets below this one are gone
-	steps    []Boundary // earlier floors above the start of the log
-	// covered caches the next snapshot of grains that have nothing left below the floor. Consecutive steps mostly meet
-	// the same grains.
-	covered map[string]SnapshotPointer
-
-	// What the current entry has left to do.
-	deleted         map[string]bool
-	erasures        map[string]Erasure
-	dirty, needSync bool
-}
-
+// openLifecycle loads the keys of format 3, and checks that start <= floor <= sealed.
 func (x *Index) openLifecycle() error {
 	db := x.store.db
 	var manifestErr, floorErr, localErr error
-	x.manifest, manifestErr = loadManifest(db, x.shard)
+	x.Archive.manifest, manifestErr = loadManifest(db, x.shard)
 	x.floor, x.upgraded, floorErr = loadFloorState(db, x.shard)
-	x.local, localErr = loadLocal(db, x.shard)
+	x.Local.state, localErr = loadLocal(db, x.shard)
 	if err := errors.Join(manifestErr, floorErr, localErr); err != nil {
 		return err
 	}
-	if x.local.truncated.Index != x.at.floor || x.at.floor > x.floor.Index || x.floor.Index > x.manifest.Sealed {
+	truncated, sealed := x.Local.state.truncated.Index, x.Archive.manifest.Sealed
+	if truncated != x.at.floor || x.at.floor > x.floor.Index || x.floor.Index > sealed {
 		return fmt.Errorf("%w: the log starts after index %d, but is recorded as truncated to %d, with floor %d and "+
-			"sealed to %d", entry.ErrCorrupt, x.at.floor, x.local.truncated.Index, x.floor.Index, x.manifest.Sealed)
+			"sealed to %d", entry.ErrCorrupt, x.at.floor, truncated, x.floor.Index, sealed)
 	}
 	if !x.upgraded && x.at.lastData > 0 {
-		x.local.lastEvent, x.local.unsealed = x.at.lastData, x.estimateLogBytes()
+		x.Local.state.lastEvent, x.Local.state.unsealed = x.at.lastData, x.Local.estimateLogBytes()
 	}
-	x.deleted, x.erasures = map[string]bool{}, map[string]Erasure{}
-	x.local.noteReplicas(x.at.conf)
+	x.Local.state.noteReplicas(x.at.conf)
 	return nil
-}
-
-// logSamples is the number of entries from which the size of a log is estimated.
-const logSamples = 16
-
-// estimateLogBytes extrapolates from evenly spaced entries of an untruncated log. It can be rough, because it only
-// times the first seals. Pebble's own estimate would vary with the timing of flushes and compactions.
-func (x *Index) estimateLogBytes() uint64 {
-	samples, sum := min(logSamples, x.at.index), uint64(0)
-	for i := range samples {
-		index := 1 + (2*i+1)*x.at.index/(2*samples)
-		value, err := x.store.get(logKey(nil, x.shard, index))
-		if err != nil {
-			break // readers of the entry report corruption
-		}
-		sum += uint64(len(value))
-	}
-	return sum * x.at.index / samples
 }
 
 // applyMaintenance applies a record that is alone in its entry. It checkpoints first, so that the record works on
@@ -77,11 +42,18 @@ func (x *Index) applyMaintenance(r *entry.Record) error {
 	switch r.Type {
 	case entry.Manifest:
 		x.needSync = true // a crash must not bring back a manifest whose objects were collected
-		return x.changeManifest(r)
+		return x.Archive.apply(r)
 	case entry.Floor:
 		return x.raiseFloor(r.Seq)
 	}
-	return x.prune()
+	return x.Splits.prune(x.deleted)
+}
+
+// erase deletes the grain of a record at the end of the entry, and hides its records up to the index through.
+func (x *Index) erase(r *entry.Record, through, at uint64) {
+	grain := string(x.grain(r))
+	x.dirty, x.deleted[grain] = true, true
+	x.Erasures.note(grain, through, at, r.Time)
 }
 
 // finishEntry stores the effects of an entry's storage records, which have no copy in memory.
@@ -96,7 +68,7 @@ func (x *Index) finishEntry() error {
 	}
 	sync := x.needSync
 	x.upgraded, x.dirty, x.needSync = true, false, false
-	if err := errors.Join(x.dropDeleted(), x.storeErasures()); err != nil {
+	if err := errors.Join(x.dropDeleted(), x.Erasures.write()); err != nil {
 		return fmt.Errorf("shard %d index %d: %w", x.shard, x.at.index, err)
 	}
 	if err := x.writeThrough(); err != nil || !sync {
@@ -107,23 +79,8 @@ func (x *Index) finishEntry() error {
 
 // writeThrough is a checkpoint that does not postpone the owner's next one.
 func (x *Index) writeThrough() error {
-	defer func(records, bytes int) { x.records, x.bytes, x.stated = records, bytes, 0 }(x.records, x.bytes)
-	return x.Checkpoint(x.outbox, 0)
-}
-
-// checkpointLifecycle adds the keys of format 3 to the next checkpoint.
-func (x *Index) checkpointLifecycle(idsBefore int64) {
-	if !x.upgraded {
-		return
-	}
-	x.set(key(x.shard, keyFloor), x.floor.append(nil))
-	x.set(key(x.shard, keyLocal), x.local.append(nil))
-	if oldest := idsBefore / bucketMicros; oldest > x.expired {
-		x.expired = oldest
-		for _, typ := range [...]byte{keyOutcome, keyIDReceipt} {
-			x.removeRange(key(x.shard, typ), appendBucket(key(x.shard, typ), uint64(oldest)))
-		}
-	}
+	defer func(records, bytes int) { x.records, x.bytes, x.written = records, bytes, 0 }(x.records, x.bytes)
+	return x.Checkpoint(x.Outbox.delivered, 0)
 }
 
 // raiseFormat makes earlier releases refuse the store. It must precede the first use of the format.

@@ -294,15 +294,16 @@ func TestDamagedLogIsNamed(t *testing.T) {
 			t.Errorf("%v %v", e, err)
 		}
 		x := ask(s)
-		if _, _, err := x.Entry(3); !errors.Is(err, entry.ErrCorrupt) || !strings.Contains(err.Error(), "shard 1 index 3") {
+		if _, _, err := x.Entries.Data(3); !errors.Is(err, entry.ErrCorrupt) ||
+			!strings.Contains(err.Error(), "shard 1 index 3") {
 			t.Errorf("%v", err)
 		}
 		seen := 0
-		err := Walk(x.Directory, 5, "", "k", []byte("a"), func(uint64, []entry.Record) bool { seen++; return true })
+		err := Walk(x.Entries.Directory, 5, "", "k", []byte("a"), func(uint64, []entry.Record) bool { seen++; return true })
 		if !errors.Is(err, entry.ErrCorrupt) || seen != 2 {
 			t.Errorf("%v after %d entries", err, seen)
 		}
-		if _, data, err := x.Entry(4); err != nil || len(data) == 0 {
+		if _, data, err := x.Entries.Data(4); err != nil || len(data) == 0 {
 			t.Errorf("the entry beside it: %v", err)
 		}
 	})
@@ -352,7 +353,7 @@ func TestFlippedBitInATable(t *testing.T) {
 	x := ask(s)
 	bad := 0
 	for i := uint64(1); i <= 200; i++ {
-		if _, data, err := x.Entry(i); err != nil {
+		if _, data, err := x.Entries.Data(i); err != nil {
 			bad++
 			if data != nil || !strings.Contains(err.Error(), fmt.Sprintf("shard 1 index %d", i)) || strings.Contains(err.Error(), "\n") {
 				t.Errorf("%d bytes, %v", len(data), err)
@@ -406,7 +407,7 @@ func TestEveryFlippedBitIsFound(t *testing.T) {
 		if err := s.db.Set(logKey(nil, 1, 1), v, pebble.NoSync); err != nil {
 			t.Fatal(err)
 		}
-		if _, _, err := x.Entry(1); !errors.Is(err, entry.ErrCorrupt) {
+		if _, _, err := x.Entries.Data(1); !errors.Is(err, entry.ErrCorrupt) {
 			t.Fatalf("bit %d: %v", i, err)
 		}
 	}
@@ -620,7 +621,7 @@ func TestConfigurationOfTheAppliedIndex(t *testing.T) {
 				t.Errorf("behind %q: %s, %v", step.changes, got, err)
 			}
 		}
-		if again, err := ask(s).RaftEntry(uint64(i + 1)); err != nil || again.GetType() != e.GetType() || string(again.GetData()) != string(e.GetData()) {
+		if again, err := ask(s).Entries.Raft(uint64(i + 1)); err != nil || again.GetType() != e.GetType() || string(again.GetData()) != string(e.GetData()) {
 			t.Errorf("%v read again: %v", again, err)
 		}
 	}

@@ -1,14 +1,14 @@
 package persistence
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
+	"github.com/cockroachdb/pebble/v2"
+
 	"github.com/granary-dev/granary/internal/entry"
-	"github.com/granary-dev/granary/persistence/journal"
 )
 
 // Era is a part of a shard's journal: from an index on, the turns of a kind ran by one version of its logic.
@@ -16,6 +16,16 @@ type Era struct {
 	Version uint32
 	// From is the index of the first entry with a record of that version.
 	From uint64
+}
+
+// LogicVersions is the family of logic keys: which version of each kind's logic ran in which part of the journal.
+// All of it is in memory, and each checkpoint writes all of it.
+type LogicVersions struct {
+	*core
+	entries *Entries
+
+	kinds  map[string]*logic
+	newest *logic // of the last record
 }
 
 // logic is what is known of the versions of one kind.
@@ -26,12 +36,12 @@ type logic struct {
 }
 
 // Kinds are the kinds of which a version of the logic is known to have run, in the order of their names.
-func (x *Index) Kinds() []string { return slices.Sorted(maps.Keys(x.logic)) }
+func (x *LogicVersions) Kinds() []string { return slices.Sorted(maps.Keys(x.kinds)) }
 
 // Eras are the eras of a kind whose records may have no snapshot behind them, oldest first. A grain's tail, which is what
 // lies behind its last snapshot, belongs as a whole to the era of its last record.
-func (x *Index) Eras(kind string) []Era {
-	if l := x.logic[kind]; l != nil {
+func (x *LogicVersions) Eras(kind string) []Era {
+	if l := x.kinds[kind]; l != nil {
 		return slices.Clone(l.eras)
 	}
 	return nil
@@ -39,13 +49,13 @@ func (x *Index) Eras(kind string) []Era {
 
 // Raised tells whether more than one version of a kind's logic is known to have run. Then a grain may have a snapshot
 // behind any of its records.
-func (x *Index) Raised(kind string) bool {
-	l := x.logic[kind]
+func (x *LogicVersions) Raised(kind string) bool {
+	l := x.kinds[kind]
 	return l != nil && (l.cut != 0 || len(l.eras) > 1)
 }
 
 // ran notes the version that ran in an entry.
-func (x *Index) ran(kind string, version uint32, index uint64) {
+func (x *LogicVersions) ran(kind string, version uint32, index uint64) {
 	l := x.newest
 	if l == nil || l.kind != kind {
 		l = x.logicOf(kind)
@@ -57,7 +67,7 @@ func (x *Index) ran(kind string, version uint32, index uint64) {
 }
 
 // raised notes that all tails of versions below one are behind a snapshot.
-func (x *Index) raised(r *entry.Record, index uint64) error {
+func (x *LogicVersions) raised(r *entry.Record, index uint64) error {
 	if r.Kind == "" || r.Logic == 0 {
 		return fmt.Errorf("%w: a logic change without a kind or a version", entry.ErrCorrupt)
 	}
@@ -70,11 +80,11 @@ func (x *Index) raised(r *entry.Record, index uint64) error {
 	return nil
 }
 
-func (x *Index) logicOf(kind string) *logic {
-	l := x.logic[kind]
+func (x *LogicVersions) logicOf(kind string) *logic {
+	l := x.kinds[kind]
 	if l == nil {
 		l = &logic{kind: strings.Clone(kind)} // the name may be part of an entry
-		x.logic[l.kind] = l
+		x.kinds[l.kind] = l
 	}
 	return l
 }
@@ -87,9 +97,17 @@ func (l *logic) append(v []byte) []byte {
 	return v
 }
 
-// openLogic reads the logic keys. A folder that was written before there were any has them learned from its log.
-func (x *Index) openLogic() error {
-	x.logic = map[string]*logic{}
+func (x *LogicVersions) write(b *pebble.Batch) {
+	k, v := x.keyBuf, x.valueBuf
+	for kind, l := range x.kinds {
+		k = append(appendPrefix(k[:0], x.shard, keyLogic), kind...)
+		v = l.append(v[:0])
+		mustWrite(b.Set(k, v, nil))
+	}
+}
+
+// open reads the logic keys. A folder that was written before there were any has them learned from its log.
+func (x *LogicVersions) open() error {
 	err := x.scan(key(x.shard, keyLogic), func(rest, v []byte) error {
 		l := x.logicOf(string(rest))
 		f := values{buf: v}
@@ -102,15 +120,15 @@ func (x *Index) openLogic() error {
 		}
 		return nil
 	})
-	if err != nil || len(x.logic) > 0 {
+	if err != nil || len(x.kinds) > 0 {
 		return err
 	}
-	return x.learnLogic()
+	return x.learn()
 }
 
-// learnLogic computes from the log up to the applied index what the logic keys should be.
-func (x *Index) learnLogic() error {
-	return x.reread(func(index uint64, rec *entry.Record) error {
+// learn computes from the log up to the applied index what the logic keys should be.
+func (x *LogicVersions) learn() error {
+	return x.entries.reread(func(index uint64, rec *entry.Record) error {
 		switch {
 		case rec.Type == entry.LogicChange:
 			return x.raised(rec, index)
@@ -119,34 +137,4 @@ func (x *Index) learnLogic() error {
 		}
 		return nil
 	})
-}
-
-// reread calls fn for each record of the log up to the applied index that is not fenced off. An entry that cannot be read
-// is passed over: it is told of when its records are asked for, and must not keep the rest of the shard from them.
-func (x *Index) reread(fn func(index uint64, rec *entry.Record) error) error {
-	chain := journal.Chain{Data: x.floor.Data, LineageOf: x.LineageOf}
-	for index := x.floor.Index + 1; index <= x.at.index; index++ {
-		term, typ, data, err := x.frame(index)
-		var r *entry.Reader
-		if err == nil {
-			r, err = chain.Open(index, term, typ, data)
-		}
-		if errors.Is(err, entry.ErrCorrupt) {
-			chain.Data = journal.AnyData
-		} else if err != nil {
-			return fmt.Errorf("index %d: %w", index, err)
-		}
-		if r == nil {
-			continue
-		}
-		for rec, err := range journal.Records(r) {
-			if err != nil {
-				return fmt.Errorf("index %d: %w", index, err)
-			}
-			if err := fn(index, rec); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
 }

@@ -42,8 +42,8 @@ func TestErasOfSeveralKinds(t *testing.T) {
 	check := func(x *Index, want string) {
 		t.Helper()
 		var got string
-		for _, k := range x.Kinds() {
-			got += fmt.Sprintf("%s%v%t ", k, x.Eras(k), x.Raised(k))
+		for _, k := range x.Logic.Kinds() {
+			got += fmt.Sprintf("%s%v%t ", k, x.Logic.Eras(k), x.Logic.Raised(k))
 		}
 		if got != want {
 			t.Errorf("got  %s\nwant %s", got, want)

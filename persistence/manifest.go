@@ -69,11 +69,23 @@ func (s *Store) Manifest(shard uint64) (Manifest, error) {
 // Manifest returns the manifest in the Raft snapshot, which must still be open.
 func (m *Image) Manifest() (Manifest, error) { return loadManifest(m.snap, m.shard) }
 
+// Archive is the family of manifest and segment keys: which segments hold the shard's sealed history.
+//
+// The leader checks a change with [Archive.NextManifest] before it proposes it. A committed change that no longer fits
+// has no effect, on every replica alike.
+type Archive struct {
+	*core
+	erasures *Erasures
+	local    *Local
+
+	manifest Manifest
+}
+
 // Manifest returns the manifest as of the applied index.
-func (x *Index) Manifest() Manifest { return x.manifest }
+func (x *Archive) Manifest() Manifest { return x.manifest }
 
 // NextManifest returns the manifest that a change would give, or why the change does not fit.
-func (x *Index) NextManifest(c entry.ManifestChange) (Manifest, error) {
+func (x *Archive) NextManifest(c entry.ManifestChange) (Manifest, error) {
 	old := x.manifest
 	if c.Version != old.Version {
 		return old, fmt.Errorf("the change is for manifest version %d, not %d", c.Version, old.Version)
@@ -121,7 +133,7 @@ func (m *Manifest) add(s entry.Segment, applied uint64) error {
 	return nil
 }
 
-func (x *Index) changeManifest(r *entry.Record) error {
+func (x *Archive) apply(r *entry.Record) error {
 	c, err := entry.ReadManifestChange(r.Payload)
 	if err != nil {
 		return err
@@ -141,17 +153,11 @@ func (x *Index) changeManifest(r *entry.Record) error {
 	summary := entry.ManifestChange{Version: m.Version, ErasedThrough: m.ErasedThrough, Marks: m.Marks}
 	x.set(key(x.shard, keyManifest), summary.Append(appendUvs(nil, m.Sealed)))
 	if m.Sealed > x.manifest.Sealed {
-		x.local.unsealed = x.local.unsealed / (x.at.index - x.manifest.Sealed) * (x.at.index - m.Sealed)
+		x.local.noteSealed(x.manifest.Sealed, m.Sealed)
 	}
 	x.manifest = m
-	return x.completeErasures(m.ErasedThrough)
+	return x.erasures.complete(m.ErasedThrough)
 }
-
-// LastEvent is at least the index of the last entry with more than a manifest, floor or prune record.
-func (x *Index) LastEvent() uint64 { return x.local.lastEvent }
-
-// UnsealedBytes estimates the size of the log after the manifest's end.
-func (x *Index) UnsealedBytes() uint64 { return x.local.unsealed }
 
 // SealedPlace returns the place at which a shard's next segment starts. It reads the log from the floor up to there,
 // and is safe for concurrent use.
@@ -168,3 +174,6 @@ func (s *Store) SealedPlace(shard uint64) (Place, error) {
 	end, err := log.advance(floor, m.Sealed, nil)
 	return Place{Lineage: log.lineage(end.Index + 1), Index: end.Index, Data: end.Data}, err
 }
+
+// ErasedTombstone returns the index of [ErasedTombstoneMark], or 0.
+func (x *Archive) ErasedTombstone() uint64 { return x.manifest.Marks[ErasedTombstoneMark] }

@@ -83,7 +83,7 @@ func TestOpenedIsSharedByShards(t *testing.T) {
 			if s.opened.used != 0 {
 				t.Errorf("%d bytes are counted before anything was read", s.opened.used)
 			}
-			x.opened.put(1, directory(t, 1000))
+			x.Entries.opened.put(1, directory(t, 1000))
 		}
 		if got := s.opened.limit; got != 64<<20 || s.opened.share*shards != got {
 			t.Errorf("%d shards may keep %d bytes opened together, and each %d; want 64 MiB", shards, got, s.opened.share)

@@ -58,7 +58,7 @@ func (s *floorStep) pinStates() error {
 	defer s.states.Close()
 	s.states.First()
 	maps.DeleteFunc(s.grains, func(name string, g *passedGrain) bool {
-		next := s.x.covered[name]
+		next := s.x.Pins.covered[name]
 		return len(g.entries) == 0 || next.Index > s.to && next.Seq > g.last.Seq
 	})
 	for _, name := range slices.Sorted(maps.Keys(s.grains)) {
@@ -76,8 +76,8 @@ func (s *floorStep) pinState(snaps, pins *pebble.Iterator, g *passedGrain) error
 		return err
 	}
 	if base.Index > s.to {
-		x.covered[string(g.name)] = base
-	} else if inHead, err := x.headSnapshot(g.name); err != nil {
+		x.Pins.covered[string(g.name)] = base
+	} else if inHead, err := x.Heads.snapshot(g.name); err != nil {
 		return err
 	} else if inHead.present() {
 		return s.keepOnlyHead(pins, g, base, inHead.at)
@@ -92,7 +92,7 @@ func (s *floorStep) pinState(snaps, pins *pebble.Iterator, g *passedGrain) error
 func (s *floorStep) keepOnlyHead(pins *pebble.Iterator, g *passedGrain, listed, inHead SnapshotPointer) error {
 	x := s.x
 	if inHead.Index > s.to {
-		x.covered[string(g.name)] = inHead
+		x.Pins.covered[string(g.name)] = inHead
 	}
 	if listed.Index != 0 {
 		x.remove(snapKey(x.shard, g.name, listed.Seq))

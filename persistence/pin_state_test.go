@@ -12,9 +12,9 @@ func TestFloorDropsAnOutdatedStoredState(t *testing.T) {
 	for name, state := range map[string]string{"a": "current", "b": "outdated"} {
 		grain := AppendGrain(nil, "", "k", name)
 		w.write(entry.Record{Type: entry.Input, Kind: "k", Key: []byte(name), Seq: 1})
-		head, err := w.Head(grain)
+		head, err := w.Heads.Get(grain)
 		noError(t, err)
-		w.PutState(grain, head, State{Seq: 1, Data: bytes.Repeat([]byte(state), inlineBytes)}, true)
+		w.Heads.PutState(grain, head, State{Seq: 1, Data: bytes.Repeat([]byte(state), inlineBytes)}, true)
 	}
 	w.raise()
 	if !w.mentions("outdated") {

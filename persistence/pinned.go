@@ -19,16 +19,33 @@ const (
 	pinDeadLetter = 0x03
 )
 
+// Pins is the family of pin keys: the records below the floor from which grains are still loaded.
+//
+// The leader plans a step with [Pins.NextFloor], snapshots the grains whose records it does not want pinned, and
+// proposes a floor record. Applying that record writes the pins (see floorStep). [Timers] and [DeadLetters] read and
+// remove their own pins.
+type Pins struct {
+	*core
+	splits    *Splits
+	entries   *Entries
+	heads     *Heads
+	snapshots *Snapshots
+
+	// covered caches the next snapshot of grains that have nothing left below the floor. Consecutive steps mostly meet
+	// the same grains.
+	covered map[string]SnapshotPointer
+}
+
 func pinKey[G string | []byte](shard uint64, grain G, family byte, n uint64) []byte {
 	return binary.BigEndian.AppendUint64(append(append(key(shard, keyPin), grain...), 0, family), n)
 }
 
 // GrainFetch returns a [Fetch] of applied entries for one grain: they may lack the records of others. Below the floor
 // they hold only its newest snapshot and its records after that.
-func (x *Index) GrainFetch(grain []byte) Fetch {
+func (x *Pins) GrainFetch(grain []byte) Fetch {
 	return func(index uint64) (*entry.Directory, error) {
 		if !x.belowFloor(index) {
-			return x.extract(index, grain[bytes.LastIndexByte(grain, 0)+1:])
+			return x.entries.extract(index, grain[bytes.LastIndexByte(grain, 0)+1:])
 		}
 		d, err := x.pinned(pinKey(x.shard, grain, pinState, index), index)
 		if !errors.Is(err, ErrBelowFloor) {
@@ -43,7 +60,7 @@ func (x *Index) GrainFetch(grain []byte) Fetch {
 	}
 }
 
-func (x *Index) pinned(k []byte, index uint64) (*entry.Directory, error) {
+func (x *core) pinned(k []byte, index uint64) (*entry.Directory, error) {
 	v, err := x.store.get(k)
 	if err == nil && v == nil {
 		err = ErrBelowFloor
@@ -54,27 +71,9 @@ func (x *Index) pinned(k []byte, index uint64) (*entry.Directory, error) {
 	return entry.OpenExcerpt(v)
 }
 
-// DeadLetterEntry returns an entry that has the record of an open dead letter, also below the floor.
-func (x *Index) DeadLetterEntry(d DeadLetter) (*entry.Directory, error) {
-	if !x.belowFloor(d.Index) {
-		return x.Directory(d.Index)
-	}
-	return x.pinned(pinKey(x.shard, AppendGrain(nil, "", d.Kind, d.Key), pinDeadLetter, d.Seq), d.Index)
-}
-
-func (x *Index) pinnedTimerEvent(t *Timer) (event string, payload []byte, err error) {
-	d, err := x.pinned(pinKey(x.shard, t.Grain, pinReminder, t.ID), t.Index)
-	if err != nil {
-		return "", nil, err
-	}
-	var rec entry.Record
-	_, err = d.All().Next(&rec)
-	return rec.Event, rec.Payload, err
-}
-
 // LastOrdinal returns the ordinal of a grain's last record, which has the given seq and is below the floor.
-func (x *Index) LastOrdinal(grain []byte, seq uint64) (uint32, error) {
-	s, err := x.headSnapshot(grain)
+func (x *Pins) LastOrdinal(grain []byte, seq uint64) (uint32, error) {
+	s, err := x.heads.snapshot(grain)
 	if err != nil || s.present() && s.at.Seq == seq {
 		return s.last.Ordinal, err
 	}
@@ -89,9 +88,9 @@ func (x *Index) LastOrdinal(grain []byte, seq uint64) (uint32, error) {
 	return 0, fmt.Errorf("%w: the position of record %d is not stored", entry.ErrCorrupt, seq)
 }
 
-// PinnedRecords yields the records in up to limit pin keys of a kind with their indexes, grain by grain. A record is
-// valid until the next one. Like [Index.Recent], the scan ends silently at an unreadable key.
-func (x *Index) PinnedRecords(kind string, limit int) iter.Seq2[uint64, *entry.Record] {
+// Records yields the records in up to limit pin keys of a kind with their indexes, grain by grain. A record is
+// valid until the next one. Like [Entries.Recent], the scan ends silently at an unreadable key.
+func (x *Pins) Records(kind string, limit int) iter.Seq2[uint64, *entry.Record] {
 	return func(yield func(uint64, *entry.Record) bool) {
 		var rec entry.Record
 		_ = x.scan(AppendGrain(key(x.shard, keyPin), "", kind, ""), func(rest, v []byte) error {
@@ -114,4 +113,10 @@ func (x *Index) PinnedRecords(kind string, limit int) iter.Seq2[uint64, *entry.R
 			return nil
 		})
 	}
+}
+
+// drop removes all pins of a grain.
+func (x *Pins) drop(grain string) error {
+	delete(x.covered, grain)
+	return x.removePrefix(append(append(key(x.shard, keyPin), grain...), 0), nil)
 }

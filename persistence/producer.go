@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/cockroachdb/pebble/v2"
+
 	"github.com/granary-dev/granary/internal/entry"
 )
 
@@ -57,31 +59,77 @@ func (p *Producer) Clone() *Producer {
 	return &c
 }
 
-type producerSlot struct {
-	*Producer // nil: expired
-	changed   bool
+// Producers is the family of producer keys: the epoch and the watermark by which a shard recognizes the duplicates of
+// each producer. A producer stays until an expiry record removes it.
+type Producers struct {
+	*core
+	changed map[string]*Producer // by id; nil: expired
 }
 
-func (x *Index) producer(id string) (*Producer, error) {
-	if s, ok := x.producers[id]; ok {
-		if s.Producer == nil {
-			s.Producer = &Producer{}
-		}
-		s.changed = true
-		return s.Producer, nil
-	}
-	p, err := x.loadProducer(id)
+// applySession applies a record that starts or keeps up a producer's session.
+func (x *Producers) applySession(r *entry.Record) error {
+	p, err := x.edit(r.Producer)
 	if err != nil {
-		return nil, err
+		return err
+	}
+	p.Epoch, p.Time = max(p.Epoch, r.Epoch), r.Time
+	return nil
+}
+
+// applyEvent moves a producer's watermark to an event in the entry at an index.
+func (x *Producers) applyEvent(index uint64, r *entry.Record) error {
+	p, err := x.edit(r.Producer)
+	if err != nil {
+		return err
+	}
+	p.Note(r.Epoch, r.Sequence, index, r.Time)
+	return nil
+}
+
+// applyExpiry removes a producer and its receipts.
+func (x *Producers) applyExpiry(r *entry.Record) error {
+	x.changed[r.Producer] = nil
+	return x.removePrefix(producerReceipts(nil, x.shard, r.Producer), nil)
+}
+
+func (x *Producers) write(b *pebble.Batch) {
+	k, v := x.keyBuf, x.valueBuf
+	for id, p := range x.changed {
+		k = append(appendPrefix(k[:0], x.shard, keyProducer), id...)
+		if p == nil {
+			mustWrite(b.Delete(k, nil))
+			continue
+		}
+		v = appendUvs(v[:0], p.Epoch, p.Watermark, uint64(p.Time), uint64(len(p.Recent)))
+		for _, r := range p.Recent {
+			v = appendUvs(v, r.Last, r.Index)
+		}
+		mustWrite(b.Set(k, v, nil))
+	}
+}
+
+func (x *Producers) reset() { clear(x.changed) }
+
+// edit returns a producer for the caller to change, and creates it if it is unknown.
+func (x *Producers) edit(id string) (*Producer, error) {
+	p, ok := x.changed[id]
+	if p != nil {
+		return p, nil
+	}
+	if !ok {
+		var err error
+		if p, err = x.load(id); err != nil {
+			return nil, err
+		}
 	}
 	if p == nil {
 		p = &Producer{}
 	}
-	x.producers[id] = &producerSlot{p, true}
+	x.changed[id] = p
 	return p, nil
 }
 
-func (x *Index) loadProducer(id string) (*Producer, error) {
+func (x *Producers) load(id string) (*Producer, error) {
 	v, err := x.store.get(append(key(x.shard, keyProducer), id...))
 	if err != nil || v == nil {
 		return nil, err
@@ -101,25 +149,25 @@ func decodeProducer(v []byte) (*Producer, error) {
 	return p, nil
 }
 
-// Producer returns a copy of what is known of a producer, or nil.
-func (x *Index) Producer(id string) (*Producer, error) {
-	if s, ok := x.producers[id]; ok {
-		if s.Producer == nil {
+// Get returns a copy of what is known of a producer, or nil.
+func (x *Producers) Get(id string) (*Producer, error) {
+	if p, ok := x.changed[id]; ok {
+		if p == nil {
 			return nil, nil
 		}
-		return s.Clone(), nil
+		return p.Clone(), nil
 	}
-	return x.loadProducer(id)
+	return x.load(id)
 }
 
-// IdleProducers lists the producers whose last record is older than a journal time.
-func (x *Index) IdleProducers(before int64) (ids []string, err error) {
+// Idle lists the producers whose last record is older than a journal time.
+func (x *Producers) Idle(before int64) (ids []string, err error) {
 	err = x.scan(key(x.shard, keyProducer), func(rest, v []byte) error {
 		p, err := decodeProducer(v)
 		if err != nil {
 			return err
 		}
-		if _, newer := x.producers[string(rest)]; !newer && p.Time < before {
+		if _, newer := x.changed[string(rest)]; !newer && p.Time < before {
 			ids = append(ids, string(rest))
 		}
 		return nil

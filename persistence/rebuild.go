@@ -27,7 +27,7 @@ func (s *Store) Rebuild(shard uint64) (Rebuild, error) {
 }
 
 // Inboxes returns the last send received from each shard.
-func (r Rebuild) Inboxes() map[uint64]Mark { return maps.Clone(r.inbox) }
+func (r Rebuild) Inboxes() map[uint64]Mark { return maps.Clone(r.Inbox.marks) }
 
 // Append stores and applies an entry, after empty ones for any indexes that it skips. A split creates the new shard,
 // unless the store has it.
@@ -47,10 +47,10 @@ func (r Rebuild) Append(e *raftpb.Entry) error {
 	if err := r.Apply(e, nil); err != nil && !errors.Is(err, ErrFenced) {
 		return err
 	}
-	if r.bytes < cloneBytes && len(r.recent) < markEntries {
+	if r.bytes < cloneBytes && len(r.Entries.recent) < markEntries {
 		return nil
 	}
-	return r.Checkpoint(r.outbox, 0)
+	return r.Checkpoint(r.Outbox.delivered, 0)
 }
 
 func (r Rebuild) clone(child uint64, split *raftpb.Entry) error {
@@ -61,7 +61,7 @@ func (r Rebuild) clone(child uint64, split *raftpb.Entry) error {
 	if at, err := r.store.loadApplied(child); err != nil || at.index > 0 && at.lineage == child {
 		return err
 	}
-	if err := errors.Join(r.Checkpoint(r.outbox, 0), r.store.SplitOff(child), r.store.Clear(child)); err != nil {
+	if err := errors.Join(r.Checkpoint(r.Outbox.delivered, 0), r.store.SplitOff(child), r.store.Clear(child)); err != nil {
 		return err
 	}
 	c, err := r.store.Clone(r.shard, child, nil)
@@ -88,7 +88,7 @@ func (r Rebuild) appendNext(typ raftpb.EntryType, data []byte) error {
 // Split appends a split whose original entry is lost. For an empty shard that the split created, parent is the shard
 // that it came from; otherwise it is r.
 func (r Rebuild) Split(parent Rebuild, d entry.Division, index uint64) error {
-	r.at.lineage, r.descent.before = parent.at.lineage, parent.descent.before
+	r.at.lineage, r.Splits.descent.before = parent.at.lineage, parent.Splits.descent.before
 	if err := r.PadTo(index - 1); err != nil {
 		return err
 	}

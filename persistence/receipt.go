@@ -16,7 +16,7 @@ type Receipt struct {
 	Ordinal uint32
 	Seq     uint64
 	Type    entry.Type
-	// Detailed is set if the turn may have had a reason, a reply or a deferral. See [Index.Outcome].
+	// Detailed is set if the turn may have had a reason, a reply or a deferral. See [Receipts.Outcome].
 	Detailed bool
 	// Sequence and Check, an [EventCheck], are set for a producer's event.
 	Sequence uint64
@@ -50,7 +50,7 @@ func deferral(r *entry.Record) []entry.Effect {
 
 // addReceipt reports whether a duplicate of the event could ask for its result, and if so stores a receipt.
 func (s *floorStep) addReceipt(index uint64, r *entry.Record) (bool, error) {
-	bucket, kept := s.x.resultBucket(r)
+	bucket, kept := s.x.Receipts.bucket(r)
 	switch {
 	case r.Sequence != 0:
 		p, err := s.producer(r.Producer)
@@ -81,7 +81,7 @@ func (s *floorStep) producer(id string) (*Producer, error) {
 	if p, seen := s.producers[id]; seen {
 		return p, nil
 	}
-	p, err := s.x.loadProducer(id)
+	p, err := s.x.Producers.load(id)
 	if s.producers[id] = p; p != nil && len(p.Recent) > 0 {
 		err = s.x.removePrefix(producerReceipts(nil, s.x.shard, id), bigEndian(p.Recent[0].Index))
 	}
@@ -94,7 +94,7 @@ func (s *floorStep) pinOutcome(g *passedGrain, index uint64, r *entry.Record, re
 	replied := len(r.Reply) > 0 || decision != nil
 	asked := repeatable && r.Sequence == 0 && replied // a producer gets no replies
 	needed := r.Type == entry.Answer || asked || repeatable && len(r.Reason) > 0 || deferral(r) != nil
-	bucket, inWindow := s.x.resultBucket(r)
+	bucket, inWindow := s.x.Receipts.bucket(r)
 	if !needed || !inWindow {
 		return
 	}
@@ -111,7 +111,42 @@ func (s *floorStep) pinOutcome(g *passedGrain, index uint64, r *entry.Record, re
 	s.pin(append(appendAsked(appendBucket(key(s.x.shard, keyOutcome), bucket), g.name, r.Seq), of), index, kept)
 }
 
-func (x *Index) appendReceipts(all []Receipt, prefix []byte, index uint64) ([]Receipt, error) {
+// Receipts is the family of receipt and outcome keys: what a duplicate or a late answer needs of a record below the
+// floor. Only a step of the floor adds keys, and it is checkpointed at once, so reads need only the store.
+type Receipts struct {
+	*core
+	expired int64 // buckets below this one are deleted
+}
+
+// bucket returns the bucket of a record's receipt and outcome, and whether that is still kept.
+func (x *Receipts) bucket(r *entry.Record) (bucket uint64, kept bool) {
+	long := r.Fingerprint() != 0
+	bucket = bucketOf(r.Time, long)
+	if long {
+		return bucket, bucket >= x.oldestLongBucket()
+	}
+	return bucket, bucket >= uint64(x.expired)
+}
+
+// expire drops the buckets below oldest.
+func (x *Receipts) expire(oldest int64) {
+	if oldest <= x.expired {
+		return
+	}
+	x.expired = oldest
+	for _, typ := range [...]byte{keyOutcome, keyIDReceipt} {
+		x.removeRange(key(x.shard, typ), appendBucket(key(x.shard, typ), uint64(oldest)))
+	}
+}
+
+// expireLong drops the long buckets below oldest.
+func (x *Receipts) expireLong(oldest uint64) {
+	for _, typ := range [...]byte{keyOutcome, keyIDReceipt} {
+		x.removeRange(appendBucket(key(x.shard, typ), firstLongBucket), appendBucket(key(x.shard, typ), oldest))
+	}
+}
+
+func (x *Receipts) appendStored(all []Receipt, prefix []byte, index uint64) ([]Receipt, error) {
 	v, err := x.store.get(binary.BigEndian.AppendUint64(prefix, index))
 	for f := (values{buf: v}); len(f.buf) > 0; {
 		r := Receipt{Ordinal: uint32(f.uv()), Seq: f.uv()}
@@ -129,29 +164,29 @@ func (x *Index) appendReceipts(all []Receipt, prefix []byte, index uint64) ([]Re
 	return all, err
 }
 
-// ProducerReceipts returns the receipts of a producer's events in an entry below the floor, if it is one of the
+// OfProducer returns the receipts of a producer's events in an entry below the floor, if it is one of the
 // producer's recent entries.
-func (x *Index) ProducerReceipts(id string, index uint64) ([]Receipt, error) {
-	return x.appendReceipts(nil, producerReceipts(nil, x.shard, id), index)
+func (x *Receipts) OfProducer(id string, index uint64) ([]Receipt, error) {
+	return x.appendStored(nil, producerReceipts(nil, x.shard, id), index)
 }
 
-// IDReceipts returns the receipts of the events with remembered ids in an entry below the floor.
-func (x *Index) IDReceipts(index uint64) (all []Receipt, err error) {
+// OfIDs returns the receipts of the events with remembered ids in an entry below the floor.
+func (x *Receipts) OfIDs(index uint64) (all []Receipt, err error) {
 	buckets, err := x.buckets(key(x.shard, keyIDReceipt))
 	for i := 0; err == nil && i < len(buckets); i++ {
-		all, err = x.appendReceipts(all, buckets[i], index)
+		all, err = x.appendStored(all, buckets[i], index)
 	}
 	return all, err
 }
 
 // Outcome returns the time, reason, reply and Defer effect of a turn below the floor, and the index of its entry. The
 // record is nil if nothing can ask for these any more.
-func (x *Index) Outcome(grain []byte, seq uint64) (*entry.Record, uint64, error) {
+func (x *Receipts) Outcome(grain []byte, seq uint64) (*entry.Record, uint64, error) {
 	return x.outcome(grain, seq, outcomeOfTurn)
 }
 
-// Answer returns the event and payload of an answer that [Index.Reply] found below the floor.
-func (x *Index) Answer(grain []byte, seq uint64) (*entry.Record, error) {
+// Answer returns the event and payload of an answer that [Replies.Find] found below the floor.
+func (x *Receipts) Answer(grain []byte, seq uint64) (*entry.Record, error) {
 	rec, _, err := x.outcome(grain, seq, outcomeOfAnswer)
 	if err == nil && rec == nil {
 		err = fmt.Errorf("%w: the answer to seq %d is not stored", entry.ErrCorrupt, seq)
@@ -159,7 +194,7 @@ func (x *Index) Answer(grain []byte, seq uint64) (*entry.Record, error) {
 	return rec, err
 }
 
-func (x *Index) outcome(grain []byte, seq uint64, of byte) (*entry.Record, uint64, error) {
+func (x *Receipts) outcome(grain []byte, seq uint64, of byte) (*entry.Record, uint64, error) {
 	buckets, err := x.buckets(key(x.shard, keyOutcome))
 	for _, bucket := range slices.Backward(buckets) {
 		v, err := x.store.get(append(appendAsked(bucket, grain, seq), of))

@@ -3,9 +3,18 @@ package persistence
 import (
 	"encoding/binary"
 	"fmt"
+	"maps"
+
+	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/granary-dev/granary/internal/entry"
 )
+
+// Replies is the family of reply keys: where the answers to events with a deferred reply are. They expire with [IDs].
+type Replies struct {
+	*core
+	added map[string]replyAt // by the end of their keys
+}
 
 // replyAt is where the answer to an event is.
 type replyAt struct {
@@ -24,18 +33,18 @@ func appendAsked(dst, grain []byte, seq uint64) []byte {
 	return binary.BigEndian.AppendUint64(append(append(dst, grain...), 0), seq)
 }
 
-// noteReply takes an answer in. One with a reason has no effect.
-func (x *Index) noteReply(r *entry.Record, index uint64) {
+// note takes an answer in. One with a reason has no effect.
+func (x *Replies) note(r *entry.Record, index uint64) {
 	if len(r.Reason) == 0 {
-		x.replies[string(appendAsked(nil, x.grain(r), r.Seq))] = replyAt{index, r.Ordinal, r.Time}
+		x.added[string(appendAsked(nil, x.grain(r), r.Seq))] = replyAt{index, r.Ordinal, r.Time}
 	}
 }
 
-// Reply finds the answer to an event that deferred its reply: the record of type Answer at a place. grain is in the form of
+// Find returns the position of the Answer record for an event that deferred its reply. grain is in the form of
 // [AppendGrain]; from is the journal time of the event, now that of the shard.
-func (x *Index) Reply(grain []byte, seq uint64, from, now int64) (index uint64, ordinal uint32, ok bool, err error) {
+func (x *Replies) Find(grain []byte, seq uint64, from, now int64) (index uint64, ordinal uint32, ok bool, err error) {
 	rest := appendAsked(nil, grain, seq)
-	if at, ok := x.replies[string(rest)]; ok {
+	if at, ok := x.added[string(rest)]; ok {
 		return at.index, at.ordinal, true, nil
 	}
 	for bucket := max(from, 0) / bucketMicros; bucket <= now/bucketMicros; bucket++ {
@@ -54,3 +63,24 @@ func (x *Index) Reply(grain []byte, seq uint64, from, now int64) (index uint64, 
 	}
 	return 0, 0, false, nil
 }
+
+// dropAdded forgets the replies since the last checkpoint whose names, as of appendAsked, match.
+func (x *Replies) dropAdded(match func(name string) bool) {
+	maps.DeleteFunc(x.added, func(name string, _ replyAt) bool { return match(name) })
+}
+
+func (x *Replies) write(b *pebble.Batch) {
+	k, v := x.keyBuf, x.valueBuf
+	for rest, at := range x.added {
+		k = append(replyKey(k[:0], x.shard, uint64(at.time/bucketMicros)), rest...)
+		v = appendUvs(v[:0], at.index, uint64(at.ordinal))
+		mustWrite(b.Set(k, v, nil))
+	}
+}
+
+// expire drops the buckets below oldest.
+func (x *Replies) expire(b *pebble.Batch, oldest uint64) {
+	mustWrite(b.DeleteRange(replyKey(nil, x.shard, 0), replyKey(nil, x.shard, oldest), nil))
+}
+
+func (x *Replies) reset() { clear(x.added) }

@@ -20,7 +20,7 @@ func TestCompactionsLeaveTheLogAlone(t *testing.T) {
 	for shard := uint64(1); shard <= shards; shard++ {
 		x, err := s.OpenIndex(shard, 1)
 		must(t, err)
-		x.local.unsealed = longLogBytes
+		x.Local.state.unsealed = longLogBytes
 		must(t, x.Checkpoint(0, 0))
 	}
 	random := rand.New(rand.NewPCG(1, 1))

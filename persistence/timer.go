@@ -80,24 +80,32 @@ func timerGrainKey(dst []byte, shard uint64, name string) []byte {
 	return append(timerFamily(dst, shard, timerByGrain), name...)
 }
 
-// timers are the reminders of a shard: those that changed since the last checkpoint in memory, all others on disk.
-type timers struct {
+// Timers is the family of timer keys: the pending reminders, by due time and by grain. Both keys of a reminder are
+// written and deleted together.
+//
+// The leader waits until [Timers.NextDue], calls [Timers.Due], and reads each event with [Timers.Event]. A reminder
+// stays due until the record of its firing is applied.
+type Timers struct {
+	*core
+	splits  *Splits
+	entries *Entries
+
 	changed map[string]*timerSlot // by name
 	// from is a time before which none is due. It spares the search, and the search the keys that were deleted before it.
 	from int64
-	// earliestSet is for [Index.TakeEarliestSet].
+	// earliestSet is for [Timers.TakeEarliestSet].
 	earliestSet int64
 }
 
-func (t *timers) noteDue(due int64) {
-	t.from, t.earliestSet = min(t.from, due), min(t.earliestSet, due)
+func (x *Timers) noteDue(due int64) {
+	x.from, x.earliestSet = min(x.from, due), min(x.earliestSet, due)
 }
 
 // TakeEarliestSet returns a time before which none of the reminders that were set or repeated since the last call is
 // due. A scan that continues after a timer must go back that far.
-func (x *Index) TakeEarliestSet() int64 {
-	earliest := x.timers.earliestSet
-	x.timers.earliestSet = math.MaxInt64
+func (x *Timers) TakeEarliestSet() int64 {
+	earliest := x.earliestSet
+	x.earliestSet = math.MaxInt64
 	return earliest
 }
 
@@ -109,11 +117,11 @@ type timerSlot struct {
 	there  bool  // it is on disk
 }
 
-// noteTimers takes in what a record does to the reminders of its grain (in the form of [AppendGrain]): it is the firing of
+// apply takes in what a record does to the reminders of its grain (in the form of [AppendGrain]): it is the firing of
 // one, and it sets and cancels others.
-func (x *Index) noteTimers(h *entry.Header, r *entry.Record, grain []byte) error {
+func (x *Timers) apply(h *entry.Header, r *entry.Record, grain []byte) error {
 	if r.Timer != 0 {
-		if err := x.consumeTimer(grain, r.Timer, r.Time); err != nil {
+		if err := x.consume(grain, r.Timer, r.Time); err != nil {
 			return err
 		}
 	}
@@ -125,54 +133,54 @@ func (x *Index) noteTimers(h *entry.Header, r *entry.Record, grain []byte) error
 				return fmt.Errorf("%w: invalid reminder, due at %d every %d µs", entry.ErrCorrupt, e.Due, e.Every)
 			}
 			// its id is new: the seq of the record is part of it
-			x.timers.changed[t.Name()] = &timerSlot{Timer: t}
-			x.timers.noteDue(t.Due)
+			x.changed[t.Name()] = &timerSlot{Timer: t}
+			x.noteDue(t.Due)
 		case entry.Cancel:
-			slot, err := x.timerSlot(grain, e.Timer)
+			slot, err := x.edit(grain, e.Timer)
 			if err != nil {
 				return err
 			}
-			x.dropTimer(slot)
+			x.end(slot)
 		}
 	}
 	return nil
 }
 
-// consumeTimer notes that a reminder fired. One that repeats is due next at a multiple of its time behind the firing, so
+// consume notes that a reminder fired. One that repeats is due next at a multiple of its time behind the firing, so
 // that one firing makes up for all that were missed.
-func (x *Index) consumeTimer(grain []byte, id uint64, now int64) error {
-	slot, err := x.timerSlot(grain, id)
+func (x *Timers) consume(grain []byte, id uint64, now int64) error {
+	slot, err := x.edit(grain, id)
 	if err != nil || slot == nil {
 		return err
 	}
 	if slot.Every == 0 {
-		x.dropTimer(slot)
+		x.end(slot)
 		return nil
 	}
 	slot.Due += (max(now-slot.Due, 0)/slot.Every + 1) * slot.Every
-	x.timers.noteDue(slot.Due)
+	x.noteDue(slot.Due)
 	return nil
 }
 
-// timerSlot finds a pending reminder and has it among those that changed; nil if there is none.
-func (x *Index) timerSlot(grain []byte, id uint64) (*timerSlot, error) {
+// edit finds a pending reminder and has it among those that changed; nil if there is none.
+func (x *Timers) edit(grain []byte, id uint64) (*timerSlot, error) {
 	name := string(appendTimerName(nil, grain, id))
-	if slot := x.timers.changed[name]; slot != nil {
+	if slot := x.changed[name]; slot != nil {
 		if slot.gone {
 			return nil, nil
 		}
 		return slot, nil
 	}
-	t, there, err := x.storedTimer(name)
+	t, there, err := x.stored(name)
 	if err != nil || !there {
 		return nil, err
 	}
 	slot := &timerSlot{Timer: t, stored: t.Due, there: true}
-	x.timers.changed[name] = slot
+	x.changed[name] = slot
 	return slot, nil
 }
 
-func (x *Index) dropTimer(slot *timerSlot) {
+func (x *Timers) end(slot *timerSlot) {
 	switch {
 	case slot == nil:
 	case slot.there:
@@ -181,11 +189,11 @@ func (x *Index) dropTimer(slot *timerSlot) {
 			x.remove(pinKey(x.shard, slot.Grain, pinReminder, slot.ID))
 		}
 	default:
-		delete(x.timers.changed, slot.Name())
+		delete(x.changed, slot.Name())
 	}
 }
 
-func (x *Index) storedTimer(name string) (t Timer, there bool, err error) {
+func (x *Timers) stored(name string) (t Timer, there bool, err error) {
 	v, err := x.store.get(timerGrainKey(nil, x.shard, name))
 	if err != nil || v == nil {
 		return t, false, err
@@ -204,10 +212,10 @@ func decodeTimer(name, v []byte) (t Timer, err error) {
 	return t, nil
 }
 
-// checkpointTimers adds what changed to a batch.
-func (x *Index) checkpointTimers(b *pebble.Batch) error {
+// write adds what changed to a batch.
+func (x *Timers) write(b *pebble.Batch) error {
 	var k, v []byte
-	for name, slot := range x.timers.changed {
+	for name, slot := range x.changed {
 		if slot.there && (slot.gone || slot.stored != slot.Due) {
 			k = timerDueKey(k[:0], x.shard, slot.stored, name)
 			if err := b.Delete(k, nil); err != nil {
@@ -234,17 +242,37 @@ func (x *Index) checkpointTimers(b *pebble.Batch) error {
 	return nil
 }
 
+func (x *Timers) reset() { clear(x.changed) }
+
+// dropStored ends the stored reminders of a grain. prefix is the grain and 0x00.
+func (x *Timers) dropStored(prefix []byte) error {
+	return x.scan(timerGrainKey(nil, x.shard, string(prefix)), func(id, v []byte) error {
+		t, err := decodeTimer(slices.Concat(prefix, id), v)
+		x.changed[t.Name()] = &timerSlot{Timer: t, stored: t.Due, there: true, gone: true}
+		return err
+	})
+}
+
+// dropChanged ends the changed reminders whose names match.
+func (x *Timers) dropChanged(match func(name string) bool) {
+	for name, slot := range x.changed {
+		if match(name) {
+			x.end(slot)
+		}
+	}
+}
+
 // NextDue is a time before which no reminder is due.
-func (x *Index) NextDue() int64 { return x.timers.from }
+func (x *Timers) NextDue() int64 { return x.from }
 
 // Due finds the reminders that are due at a time, up to limit, in the order in which they fire: those behind a timer, or
 // from the first on if that is nil.
-func (x *Index) Due(now int64, behind *Timer, limit int) ([]Timer, error) {
+func (x *Timers) Due(now int64, behind *Timer, limit int) ([]Timer, error) {
 	var found []Timer // of those that changed
 	next := int64(math.MaxInt64)
-	for _, slot := range x.timers.changed {
+	for _, slot := range x.changed {
 		switch {
-		case slot.gone || behind != nil && slot.compare(behind) <= 0 || !x.owns(slot.Grain):
+		case slot.gone || behind != nil && slot.compare(behind) <= 0 || !x.splits.owns(slot.Grain):
 		case slot.Due <= now:
 			found = append(found, slot.Timer)
 		default:
@@ -260,17 +288,17 @@ func (x *Index) Due(now int64, behind *Timer, limit int) ([]Timer, error) {
 	switch {
 	case behind != nil:
 	case len(due) > 0:
-		x.timers.from = due[0].Due
+		x.from = due[0].Due
 	default:
-		x.timers.from = min(next, nextStored)
+		x.from = min(next, nextStored)
 	}
 	return due, nil
 }
 
-// storedDue is [Index.Due] for what did not change since the last checkpoint. next is the due time of the first one
+// storedDue is [Timers.Due] for what did not change since the last checkpoint. next is the due time of the first one
 // behind now, if it came that far.
-func (x *Index) storedDue(now int64, behind *Timer, limit int) (due []Timer, next int64, err error) {
-	lower := timerDueKey(nil, x.shard, x.timers.from, "")
+func (x *Timers) storedDue(now int64, behind *Timer, limit int) (due []Timer, next int64, err error) {
+	lower := timerDueKey(nil, x.shard, x.from, "")
 	if behind != nil {
 		lower = append(timerDueKey(nil, x.shard, behind.Due, behind.Name()), 0)
 	}
@@ -286,16 +314,16 @@ func (x *Index) storedDue(now int64, behind *Timer, limit int) (due []Timer, nex
 			return nil, 0, fmt.Errorf("timer: %w", entry.ErrCorrupt)
 		}
 		at, name := int64(binary.BigEndian.Uint64(rest)), rest[8:]
-		if _, newer := x.timers.changed[string(name)]; newer {
+		if _, newer := x.changed[string(name)]; newer {
 			continue
 		}
 		if at > now {
 			return due, at, nil
 		}
-		if grain, _, ok := cutTimerName(name); ok && !x.Owns(grain) {
+		if grain, _, ok := cutTimerName(name); ok && !x.splits.Owns(grain) {
 			continue
 		}
-		t, there, err := x.storedTimer(string(name))
+		t, there, err := x.stored(string(name))
 		if err != nil {
 			return nil, 0, err
 		}
@@ -331,8 +359,8 @@ type TimerRange struct {
 	AfterID  uint64
 }
 
-// Timers lists up to limit pending reminders in the order of the grains' keys and, for each, of the ids.
-func (x *Index) Timers(r TimerRange, limit int) ([]Timer, error) {
+// List lists up to limit pending reminders in the order of the grains' keys and, for each, of the ids.
+func (x *Timers) List(r TimerRange, limit int) ([]Timer, error) {
 	base := AppendGrain(nil, "", r.Kind, "")
 	start := append(bytes.Clone(base), r.Prefix...)
 	if r.Key != "" {
@@ -347,8 +375,8 @@ func (x *Index) Timers(r TimerRange, limit int) ([]Timer, error) {
 	}
 	byName := func(a, b *Timer) int { return strings.Compare(a.Name(), b.Name()) }
 	var found, stored []Timer
-	for name, slot := range x.timers.changed {
-		if !slot.gone && name >= string(start) && name < string(end) && x.owns(slot.Grain) {
+	for name, slot := range x.changed {
+		if !slot.gone && name >= string(start) && name < string(end) && x.splits.owns(slot.Grain) {
 			found = append(found, slot.Timer)
 		}
 	}
@@ -361,7 +389,7 @@ func (x *Index) Timers(r TimerRange, limit int) ([]Timer, error) {
 	defer it.Close()
 	for it.First(); it.Valid() && len(stored) < limit; it.Next() {
 		name := it.Key()[skip:]
-		if _, newer := x.timers.changed[string(name)]; newer {
+		if _, newer := x.changed[string(name)]; newer {
 			continue
 		}
 		v, err := it.ValueAndErr()
@@ -372,7 +400,7 @@ func (x *Index) Timers(r TimerRange, limit int) ([]Timer, error) {
 		if err != nil {
 			return nil, fmt.Errorf("shard %d: %w", x.shard, err)
 		}
-		if !x.owns(t.Grain) {
+		if !x.splits.owns(t.Grain) {
 			continue
 		}
 		stored = append(stored, t)
@@ -383,16 +411,16 @@ func (x *Index) Timers(r TimerRange, limit int) ([]Timer, error) {
 	return mergeTimers(found, stored, limit, byName), nil
 }
 
-// TimerEvent reads the event of a reminder from the record that set it: the full name of its message, and the payload,
+// Event reads the event of a reminder from the record that set it: the full name of its message, and the payload,
 // which must not be changed.
-func (x *Index) TimerEvent(t *Timer) (event string, payload []byte, err error) {
+func (x *Timers) Event(t *Timer) (event string, payload []byte, err error) {
 	fail := func(err error) (string, []byte, error) {
 		return "", nil, fmt.Errorf("shard %d index %d record %d: %w", x.shard, t.Index, t.Ordinal, err)
 	}
 	if x.belowFloor(t.Index) {
-		return x.pinnedTimerEvent(t)
+		return x.pinnedEvent(t)
 	}
-	d, err := x.Directory(t.Index)
+	d, err := x.entries.Directory(t.Index)
 	if err != nil {
 		return "", nil, err
 	}
@@ -411,4 +439,14 @@ func (x *Index) TimerEvent(t *Timer) (event string, payload []byte, err error) {
 	}
 	e := &rec.Effects[t.Effect]
 	return e.Event, e.Payload, nil
+}
+
+func (x *Timers) pinnedEvent(t *Timer) (event string, payload []byte, err error) {
+	d, err := x.pinned(pinKey(x.shard, t.Grain, pinReminder, t.ID), t.Index)
+	if err != nil {
+		return "", nil, err
+	}
+	var rec entry.Record
+	_, err = d.All().Next(&rec)
+	return rec.Event, rec.Payload, err
 }

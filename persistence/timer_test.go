@@ -79,8 +79,8 @@ func (a *author) compareTimers(x *Index) {
 		}
 		return strings.Compare(a.Name(), b.Name())
 	})
-	if len(want) > 0 && x.NextDue() > want[0].Due {
-		a.t.Fatalf("none is said to be due before %d, the first is due at %d", x.NextDue(), want[0].Due)
+	if len(want) > 0 && x.Timers.NextDue() > want[0].Due {
+		a.t.Fatalf("none is said to be due before %d, the first is due at %d", x.Timers.NextDue(), want[0].Due)
 	}
 	for _, now := range []int64{0, a.time, a.time + 1000, math.MaxInt64} {
 		var due []Timer
@@ -92,7 +92,7 @@ func (a *author) compareTimers(x *Index) {
 		for _, limit := range []int{2, 1000} {
 			var got []Timer
 			for behind := (*Timer)(nil); ; behind = &got[len(got)-1] {
-				page, err := x.Due(now, behind, limit)
+				page, err := x.Timers.Due(now, behind, limit)
 				if err != nil {
 					a.t.Fatal(err)
 				}
@@ -104,8 +104,8 @@ func (a *author) compareTimers(x *Index) {
 				a.t.Fatalf("due at %d, %d at a time:\n%+v\nwant\n%+v", now, limit, got, due)
 			}
 		}
-		if len(due) == 0 && len(want) > 0 && x.NextDue() <= now {
-			a.t.Fatalf("a search found nothing up to %d, but the next is said to be due at %d", now, x.NextDue())
+		if len(due) == 0 && len(want) > 0 && x.Timers.NextDue() <= now {
+			a.t.Fatalf("a search found nothing up to %d, but the next is said to be due at %d", now, x.Timers.NextDue())
 		}
 	}
 	slices.SortFunc(want, func(a, b Timer) int { return strings.Compare(a.Name(), b.Name()) })
@@ -121,7 +121,7 @@ func (a *author) compareTimers(x *Index) {
 		for _, limit := range []int{1, 1000} {
 			var got []Timer
 			for page := r; ; {
-				timers, err := x.Timers(page, limit)
+				timers, err := x.Timers.List(page, limit)
 				if err != nil {
 					a.t.Fatal(err)
 				}
@@ -137,13 +137,13 @@ func (a *author) compareTimers(x *Index) {
 		}
 	}
 	for i := range want {
-		event, payload, err := x.TimerEvent(&want[i])
+		event, payload, err := x.Timers.Event(&want[i])
 		if err != nil || event != "e" || len(payload) != 1 || payload[0] != byte(want[i].ID) {
 			a.t.Fatalf("the event of %+v is %q %x, %v", want[i], event, payload, err)
 		}
 		wrong := want[i]
 		wrong.ID++
-		if _, _, err := x.TimerEvent(&wrong); !errors.Is(err, entry.ErrCorrupt) {
+		if _, _, err := x.Timers.Event(&wrong); !errors.Is(err, entry.ErrCorrupt) {
 			a.t.Fatalf("a reminder that its record did not set has an event: %v", err)
 		}
 	}
@@ -179,9 +179,9 @@ func TestDueTimersAreFoundPastDeletedKeys(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i := range n {
-		due, err := x.Due(int64(10+i), nil, 10)
-		if err != nil || len(due) != 1 || due[0].ID != uint64(i+1) || x.NextDue() != int64(10+i) {
-			t.Fatalf("at %d: %+v %v, next %d", 10+i, due, err, x.NextDue())
+		due, err := x.Timers.Due(int64(10+i), nil, 10)
+		if err != nil || len(due) != 1 || due[0].ID != uint64(i+1) || x.Timers.NextDue() != int64(10+i) {
+			t.Fatalf("at %d: %+v %v, next %d", 10+i, due, err, x.Timers.NextDue())
 		}
 		write(entry.Record{Type: entry.Timer, Kind: "k", Key: []byte("a"), Seq: uint64(i + 2), Time: due[0].Due, Event: "e", Timer: due[0].ID})
 		if i%100 == 99 {
@@ -190,8 +190,9 @@ func TestDueTimersAreFoundPastDeletedKeys(t *testing.T) {
 			}
 		}
 	}
-	if due, err := x.Due(math.MaxInt64, nil, 10); err != nil || len(due) > 0 || x.NextDue() != math.MaxInt64 {
-		t.Fatalf("after all: %+v %v, next %d", due, err, x.NextDue())
+	if due, err := x.Timers.Due(math.MaxInt64, nil, 10); err != nil || len(due) > 0 ||
+		x.Timers.NextDue() != math.MaxInt64 {
+		t.Fatalf("after all: %+v %v, next %d", due, err, x.Timers.NextDue())
 	}
 	for _, key := range derived(t, s, 0) {
 		if strings.HasPrefix(key, fmt.Sprintf("%02x", keyTimer)) {

@@ -11,6 +11,45 @@ import (
 	"github.com/granary-dev/granary/internal/entry"
 )
 
+// Local is the local key: where this replica's log starts, and how much of it waits to be sealed. Replicas may differ
+// in it, so nothing that they must agree on may depend on it.
+type Local struct {
+	*core
+	splits *Splits
+
+	state localState
+	steps []Boundary // earlier floors above the start of the log
+}
+
+// LastEvent is at least the index of the last entry with more than a manifest, floor or prune record.
+func (x *Local) LastEvent() uint64 { return x.state.lastEvent }
+
+// UnsealedBytes estimates the size of the log after the manifest's end.
+func (x *Local) UnsealedBytes() uint64 { return x.state.unsealed }
+
+// noteSealed reduces the unsealed bytes in proportion when the end of the manifest moves from one index to another.
+func (x *Local) noteSealed(from, to uint64) {
+	x.state.unsealed = x.state.unsealed / (x.at.index - from) * (x.at.index - to)
+}
+
+// logSamples is the number of entries from which the size of a log is estimated.
+const logSamples = 16
+
+// estimateLogBytes extrapolates from evenly spaced entries of an untruncated log. It can be rough, because it only
+// times the first seals. Pebble's own estimate would vary with the timing of flushes and compactions.
+func (x *Local) estimateLogBytes() uint64 {
+	samples, sum := min(logSamples, x.at.index), uint64(0)
+	for i := range samples {
+		index := 1 + (2*i+1)*x.at.index/(2*samples)
+		value, err := x.store.get(logKey(nil, x.shard, index))
+		if err != nil {
+			break // readers of the entry report corruption
+		}
+		sum += uint64(len(value))
+	}
+	return sum * x.at.index / samples
+}
+
 // localState is the value of the local key, in which replicas may differ.
 type localState struct {
 	truncated           Boundary
@@ -106,14 +145,14 @@ func (x *Index) Truncate(upto uint64) (err error) {
 		return nil
 	}
 	if upto < end.Index {
-		if end, err = x.boundaryToward(upto); err != nil {
+		if end, err = x.Local.boundaryToward(upto); err != nil {
 			return err
 		}
 	}
 	start.truncated.Store(&end) // first, so that Raft never takes a deleted entry for a lost one
 	x.removeRange(logKey(nil, x.shard, x.at.floor+1), logKey(nil, x.shard, end.Index+1))
-	x.at.floor, x.local.truncated = end.Index, end
-	x.steps = slices.DeleteFunc(x.steps, func(b Boundary) bool { return b.Index <= end.Index })
+	x.at.floor, x.Local.state.truncated = end.Index, end
+	x.Local.steps = slices.DeleteFunc(x.Local.steps, func(b Boundary) bool { return b.Index <= end.Index })
 	return x.writeThrough()
 }
 
@@ -121,14 +160,14 @@ func (x *Index) Truncate(upto uint64) (err error) {
 const truncateScanBytes = 8 << 20
 
 // boundaryToward returns the boundary after an index below the floor, or an earlier one if that is too far to read.
-func (x *Index) boundaryToward(index uint64) (Boundary, error) {
-	from, budget := x.local.truncated, truncateScanBytes
+func (x *Local) boundaryToward(index uint64) (Boundary, error) {
+	from, budget := x.state.truncated, truncateScanBytes
 	for _, b := range x.steps {
 		if b.Index > from.Index && b.Index <= index {
 			from = b
 		}
 	}
-	return x.logScan().advance(from, index, func(r *entry.Reader) error {
+	return x.splits.logScan().advance(from, index, func(r *entry.Reader) error {
 		if budget -= r.Size(); budget <= 0 {
 			return errStop
 		}

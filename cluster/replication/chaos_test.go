@@ -176,7 +176,7 @@ func chaos(t *testing.T, seed uint64, total map[string]int) {
 	c.until("all are equal", c.equal)
 	l := c.leader()
 	for name, index := range c.acked {
-		p, err := l.machine.index.Producer(name)
+		p, err := l.machine.index.Producers.Get(name)
 		if err != nil || c.committed[index] == "" {
 			t.Fatalf("%s was acknowledged at %d: %v", name, index, err)
 		}

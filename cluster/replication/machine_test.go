@@ -192,7 +192,7 @@ func (m *machine) image(in ImageWanted) {
 		c.fail("n%d: an image at %d for one that is wanted at %d", m.n.id, i.index, in.Index)
 	}
 	for index := uint64(1); index <= i.index; index++ {
-		e, err := m.index.RaftEntry(index)
+		e, err := m.index.Entries.Raft(index)
 		c.must(err)
 		i.entries = append(i.entries, e)
 	}

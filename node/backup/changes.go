@@ -66,7 +66,7 @@ func (w *restoration) readChanges(ctx context.Context, later *restoration) (*cha
 		inFlight: map[send]bool{}}
 	pending := map[grains.Ref]bool{}
 	for _, x := range later.shards {
-		erasures, err := x.Erasures(math.MaxInt)
+		erasures, err := x.Erasures.List(math.MaxInt)
 		if err != nil {
 			return nil, err
 		}
@@ -175,9 +175,9 @@ const grainPage = 256
 func eachGrain(ctx context.Context, x persistence.Rebuild, selects func(kind string) bool,
 	fn func([]grains.Ref) error,
 ) error {
-	for _, kind := range x.Kinds() {
+	for _, kind := range x.Logic.Kinds() {
 		for after, more := "", selects(kind); more; {
-			page, err := x.List("", kind, "", after, grainPage)
+			page, err := x.Heads.List("", kind, "", after, grainPage)
 			if err != nil {
 				return err
 			}

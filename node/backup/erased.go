@@ -63,7 +63,7 @@ func (w *restoration) completeErasures(ctx context.Context) error {
 // checkHoles fails if more than single grains is missing from the replay.
 func (w *restoration) checkHoles(l *laterState) error {
 	for _, shard := range slices.Sorted(maps.Keys(w.firstHole)) {
-		marks := l.shards[shard-1].Manifest().Marks
+		marks := l.shards[shard-1].Archive.Manifest().Marks
 		for _, name := range slices.Sorted(maps.Keys(marks)) {
 			expiry := strings.HasPrefix(name, "kind/") || strings.HasPrefix(name, "stream/")
 			if expiry && marks[name] >= w.firstHole[shard] {
@@ -152,8 +152,8 @@ func (w *restoration) skipErasedDeliveries(ctx context.Context, l *laterState) e
 		err := w.eachSend(ctx, source, func(s send, from *entry.Record, to grains.Ref) {
 			target := w.shardOf(to)
 			switch {
-			case !target.Inbox(s.shard).Less(s.Mark):
-			case l.inFlight[s] || l.shardOf(to).Inbox(s.shard).Less(s.Mark):
+			case !target.Inbox.Mark(s.shard).Less(s.Mark):
+			case l.inFlight[s] || l.shardOf(to).Inbox.Mark(s.shard).Less(s.Mark):
 				blocked[target.Lineage()] = true
 			case blocked[target.Lineage()]:
 				w.redelivered[to] = true
@@ -199,13 +199,13 @@ func (w *restoration) eachSend(ctx context.Context, x persistence.Rebuild,
 func (w *restoration) eachLogged(ctx context.Context, x persistence.Rebuild,
 	fn func(index uint64, rec *entry.Record) error,
 ) error {
-	chain := journal.Chain{Data: x.Floor().Data, LineageOf: x.LineageOf}
+	chain := journal.Chain{Data: x.Floor().Data, LineageOf: x.Splits.LineageOf}
 	for e, err := range w.store.LogEntries(x.Lineage(), x.Floor().Index) {
 		if err != nil {
 			return err
 		}
 		for rec, err := range chain.Records(e) {
-			if err == nil && x.LineageOf(e.GetIndex()) == x.Lineage() {
+			if err == nil && x.Splits.LineageOf(e.GetIndex()) == x.Lineage() {
 				err = fn(e.GetIndex(), rec)
 			}
 			if err != nil {
@@ -254,5 +254,5 @@ func appendEntry(x persistence.Rebuild, fill func(b *entry.Builder, index uint64
 	if err != nil {
 		return err
 	}
-	return x.Checkpoint(x.Outbox(), 0)
+	return x.Checkpoint(x.Outbox.Delivered(), 0)
 }

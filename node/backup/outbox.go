@@ -137,7 +137,7 @@ func (w *restoration) findLostRequests(ctx context.Context) error {
 					continue
 				}
 				mark := persistence.Mark{Index: index, Ordinal: rec.Ordinal, Effect: uint32(i)}
-				inFlight := w.shardOf(grains.Ref{Kind: f.Kind, Key: string(f.Key)}).Inbox(x.Lineage()).Less(mark)
+				inFlight := w.shardOf(grains.Ref{Kind: f.Kind, Key: string(f.Key)}).Inbox.Mark(x.Lineage()).Less(mark)
 				switch {
 				case f.Kind == app.OutboxKind && !inFlight:
 					o := &actorv1.Outbound{}

@@ -324,7 +324,7 @@ func (w *restoration) shardOf(g grains.Ref) persistence.Rebuild {
 
 // headOf returns the zero head if the shard has no such grain.
 func headOf(x persistence.Rebuild, g grains.Ref) (persistence.Head, error) {
-	return x.Head(persistence.AppendGrain(nil, "", g.Kind, g.Key))
+	return x.Heads.Get(persistence.AppendGrain(nil, "", g.Kind, g.Key))
 }
 
 func grainOf(rec *entry.Record) grains.Ref { return grains.Ref{Kind: rec.Kind, Key: string(rec.Key)} }
@@ -402,5 +402,5 @@ func (w *restoration) apply(ctx context.Context, x persistence.Rebuild, end entr
 	if err != nil {
 		return err
 	}
-	return x.Checkpoint(x.Outbox(), 0)
+	return x.Checkpoint(x.Outbox.Delivered(), 0)
 }

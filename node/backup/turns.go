@@ -36,7 +36,7 @@ func (w *restoration) lead(x persistence.Rebuild, kind *grains.Definition, fn fu
 	}
 	applied, term := x.Applied()
 	term = max(term, 1)
-	scratch.RaiseOutbox(applied)
+	scratch.Outbox.Raise(applied)
 	system := actorsystem.New()
 	defer system.Shutdown()
 	l := &leader{now: x.LastTime(), Shard: actors.NewShard(actors.Config{
@@ -62,7 +62,7 @@ func (l *leader) journal(x persistence.Rebuild) error {
 			return err
 		}
 	}
-	return x.Checkpoint(x.Outbox(), 0)
+	return x.Checkpoint(x.Outbox.Delivered(), 0)
 }
 
 func (l *leader) step(input any) error { return l.Step(l.now, input, &l.fx) }

@@ -58,7 +58,7 @@ func TestImagesOfANode(t *testing.T) {
 			t.Fatal(err)
 		}
 		for name, pair := range map[string][2]any{
-			"open dead letters": {open(t, from, shard).OpenDeadLetters(), open(t, to, shard).OpenDeadLetters()},
+			"open dead letters": {open(t, from, shard).DeadLetters.Count(), open(t, to, shard).DeadLetters.Count()},
 			"digest":            {open(t, from, shard).Digest(), open(t, to, shard).Digest()},
 			"place":             {open(t, from, shard).Place(), open(t, to, shard).Place()},
 		} {

@@ -82,7 +82,7 @@ func (c *cluster) keepSpoiled(s *shard) {
 		return
 	}
 	grain := persistence.AppendGrain(nil, "", "probe", "nobody")
-	head, err := s.Index().Head(grain)
+	head, err := s.Index().Heads.Get(grain)
 	if err == nil && head.Seq == 0 {
 		c.trace("replica %s of s%d differs", name(s.Status().ID), s.Shard)
 		err = s.plantHead(grain)

@@ -359,7 +359,7 @@ func (w *world) due() string {
 			if s.Machine() == nil || w.cluster != nil && !s.Machine().Leading() {
 				continue
 			}
-			page, err := s.Index().Due(math.MaxInt64, &persistence.Timer{}, 1) // behind none, so that nothing is noted of this search
+			page, err := s.Index().Timers.Due(math.MaxInt64, &persistence.Timer{}, 1) // behind none, so that nothing is noted of this search
 			if err != nil && !w.damaged(n, err.Error()) {
 				w.fail("n%d s%d: reminders: %v", n.self, s.Shard, err)
 			}

@@ -126,11 +126,11 @@ func (l *Local) remember(kinds []string, active map[string][]string) error {
 
 // observeGrains notes the kinds that have grains in a shard but are not in this binary. It needs l.mu.
 func (l *Local) observeGrains(index *persistence.Index) {
-	for _, kind := range index.Kinds() {
+	for _, kind := range index.Logic.Kinds() {
 		if !l.lacks(kind) || l.stranded[kind] {
 			continue
 		}
-		found, err := index.List("", kind, "", "", 1)
+		found, err := index.Heads.List("", kind, "", "", 1)
 		if len(found) > 0 || err != nil {
 			l.stranded[kind] = true
 			l.findMissing()

@@ -70,8 +70,8 @@ func (l *Local) Supported() placement.Versions {
 func (l *Local) Observe(index *persistence.Index) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, kind := range index.Kinds() {
-		for _, era := range index.Eras(kind) {
+	for _, kind := range index.Logic.Kinds() {
+		for _, era := range index.Logic.Eras(kind) {
 			l.journaled[kind] = max(l.journaled[kind], era.Version)
 		}
 	}

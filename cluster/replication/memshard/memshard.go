@@ -114,7 +114,7 @@ func (s *Shard) Now() time.Time { return time.UnixMicro(s.now).UTC() }
 // Advance moves the journal time to the next reminder and fires it, or to a limit if that comes first. The same
 // time passes on [Shard.Clock].
 func (s *Shard) Advance(limit time.Time) error {
-	next := min(max(s.now+1, s.index.NextDue()), limit.UnixMicro())
+	next := min(max(s.now+1, s.index.Timers.NextDue()), limit.UnixMicro())
 	if next > s.now {
 		s.Clock.Sleep(time.Duration(next-s.now) * time.Microsecond)
 		s.now = next
@@ -131,7 +131,7 @@ func (s *Shard) run(inputs ...any) error {
 		s.carryOut(&fx)
 		switch {
 		case len(s.inbox) > 0, s.woken, fx.Again, s.Clock.runDue():
-		case s.index.NextDue() <= s.machine.JournalTime(s.now) && tickedAt != s.last:
+		case s.index.Timers.NextDue() <= s.machine.JournalTime(s.now) && tickedAt != s.last:
 			tickedAt = s.last
 			s.inbox = append(s.inbox, actors.Tick{})
 		default:

@@ -35,9 +35,10 @@ func (r *Replica) publishHistoryLocked() {
 		return
 	}
 	x, h := r.index, &r.history
-	*h = History{Manifest: x.Manifest(), Progress: r.status.Progress, Shard: r.Shard, Conf: x.Conf(),
-		Floor: x.Floor().Index, Truncated: x.Truncated(), LastEvent: x.LastEvent(), UnsealedBytes: x.UnsealedBytes(),
-		Child: x.Gave(), Copying: r.pendingCopy.Load().Active()}
-	h.FirstHash, h.LastHash = x.Range()
-	_, h.SplitIndex, _ = x.Parent()
+	*h = History{Manifest: x.Archive.Manifest(), Progress: r.status.Progress, Shard: r.Shard, Conf: x.Conf(),
+		Floor: x.Floor().Index, Truncated: x.Truncated(),
+		LastEvent: x.Local.LastEvent(), UnsealedBytes: x.Local.UnsealedBytes(),
+		Child: x.Splits.Gave(), Copying: r.pendingCopy.Load().Active()}
+	h.FirstHash, h.LastHash = x.Splits.Range()
+	_, h.SplitIndex, _ = x.Splits.Parent()
 }

@@ -121,7 +121,7 @@ func (r *Replica) replay(now int64, last uint64) {
 	for next := applied + 1; next <= last && r.machine != nil; {
 		batch := &actors.Committed{}
 		for ; next <= last && len(batch.Entries) < replayBatch; next++ {
-			e, err := r.index.RaftEntry(next)
+			e, err := r.index.Entries.Raft(next)
 			if err != nil {
 				r.fail(err)
 				return

@@ -28,8 +28,8 @@ func NewStoreID() string {
 func Finish(ctx context.Context, store *persistence.Store, shards []persistence.Rebuild, storeID string) error {
 	table := routing.NewTable(store.Identity().Shards)
 	for _, s := range shards {
-		if parent, index, ok := s.Parent(); ok {
-			first, _ := s.Range()
+		if parent, index, ok := s.Splits.Parent(); ok {
+			first, _ := s.Splits.Range()
 			table = table.Split(parent, routing.Half{Shard: s.Lineage(), Middle: first, Index: index})
 		}
 	}
@@ -48,9 +48,9 @@ func Finish(ctx context.Context, store *persistence.Store, shards []persistence.
 func deliveredThrough(ctx context.Context, store *persistence.Store, s persistence.Rebuild,
 	shards []persistence.Rebuild, table routing.Table,
 ) (uint64, error) {
-	through, chain := s.Floor().Index, journal.Chain{Data: s.Floor().Data, LineageOf: s.LineageOf}
-	if parent, split, ok := s.Parent(); ok && split >= through {
-		if through, chain.Data = split, split; shards[parent-1].Outbox() < split {
+	through, chain := s.Floor().Index, journal.Chain{Data: s.Floor().Data, LineageOf: s.Splits.LineageOf}
+	if parent, split, ok := s.Splits.Parent(); ok && split >= through {
+		if through, chain.Data = split, split; shards[parent-1].Outbox.Delivered() < split {
 			return split, nil // makes the shard wait for its parent's earlier sends
 		}
 	}
@@ -64,7 +64,7 @@ func deliveredThrough(ctx context.Context, store *persistence.Store, s persisten
 			}
 			for i, f := range rec.Effects {
 				send := persistence.Mark{Index: e.GetIndex(), Ordinal: rec.Ordinal, Effect: uint32(i)}
-				if f.Type == entry.Send && shards[table.ShardOf("", f.Kind, f.Key)-1].Inbox(s.Lineage()).Less(send) {
+				if f.Type == entry.Send && shards[table.ShardOf("", f.Kind, f.Key)-1].Inbox.Mark(s.Lineage()).Less(send) {
 					return through, nil
 				}
 			}

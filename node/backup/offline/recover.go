@@ -98,7 +98,7 @@ func (p *Plan) complete(ctx context.Context, x persistence.Rebuild, plan ShardPl
 		switch {
 		case s.Shard == plan.Shard && x.Place().Index == 0:
 			err = x.Split(earlier[s.parent-1], s.Division, s.index)
-		case s.parent == plan.Shard && x.Gave() < s.Shard:
+		case s.parent == plan.Shard && x.Splits.Gave() < s.Shard:
 			err = x.Split(x, s.Division, s.index)
 		}
 		if err != nil {
@@ -116,14 +116,14 @@ func (p *Plan) complete(ctx context.Context, x persistence.Rebuild, plan ShardPl
 			return err
 		}
 	}
-	for _, seg := range x.Manifest().Segments {
+	for _, seg := range x.Archive.Manifest().Segments {
 		if own, from := p.survivors[0].segments, p.holder(ctx, seg); from != nil && from != own {
 			if err := segment.Copy(ctx, own, from, segment.Info(seg)); err != nil {
 				return err
 			}
 		}
 	}
-	return x.Checkpoint(x.Outbox(), 0)
+	return x.Checkpoint(x.Outbox.Delivered(), 0)
 }
 
 func (p *Plan) replayTail(ctx context.Context, x persistence.Rebuild, shard uint64) error {
@@ -131,7 +131,7 @@ func (p *Plan) replayTail(ctx context.Context, x persistence.Rebuild, shard uint
 	if r == nil {
 		return nil
 	}
-	chain := journal.Chain{Data: x.LastData(), LineageOf: x.LineageOf}
+	chain := journal.Chain{Data: x.LastData(), LineageOf: x.Splits.LineageOf}
 	for e, err := range r.store.LogEntries(shard, r.checkpoint.Index) {
 		if err := cmp.Or(err, ctx.Err()); err != nil {
 			return err

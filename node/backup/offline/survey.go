@@ -79,17 +79,18 @@ func (s *survivor) survey(ctx context.Context, shard uint64) (*replica, error) {
 	if err != nil || x.Lineage() != shard {
 		return nil, err
 	}
-	r := &replica{survivor: s, checkpoint: x.Place(), time: x.LastTime(), newestChild: x.Gave(), inboxes: x.Inboxes(),
-		sealed: x.Manifest().Segments}
+	r := &replica{survivor: s, checkpoint: x.Place(), time: x.LastTime(), newestChild: x.Splits.Gave(),
+		inboxes: x.Inboxes(),
+		sealed:  x.Archive.Manifest().Segments}
 	r.last, r.term = x.Applied()
 	r.quarantined = slices.ContainsFunc(slices.Concat(x.Conf().GetVoters(), x.Conf().GetLearners()), func(id uint64) bool {
 		return errors.Is(s.store.Usable(shard, id), persistence.ErrReplicaOver)
 	})
-	if parent, index, ok := x.Parent(); ok {
-		first, _ := x.Range()
+	if parent, index, ok := x.Splits.Parent(); ok {
+		first, _ := x.Splits.Range()
 		r.noteSplit(parent, shard, first, index)
 	}
-	chain := journal.Chain{Data: x.LastData(), LineageOf: x.LineageOf}
+	chain := journal.Chain{Data: x.LastData(), LineageOf: x.Splits.LineageOf}
 	for e, err := range s.store.LogEntries(shard, r.last) {
 		if err := cmp.Or(err, ctx.Err()); err != nil {
 			return nil, err
