@@ -47,18 +47,27 @@ type runningJob struct {
 
 // JobWork returns the background work that a read waits for, and whether the read is a [Job].
 func (r *Read) JobWork() (_ Background, ok bool) {
-	if r.job == nil {
+	j := jobOf(r)
+	if j == nil {
 		return Background{}, false
 	}
-	return r.job.work, true
+	return j.work, true
+}
+
+// jobOf returns the job that a read is in the middle of, or nil.
+func jobOf(r *Read) *runningJob {
+	if a, _ := r.archive.(*archiveRead); a != nil {
+		return a.job
+	}
+	return nil
 }
 
 func (s *Shard) runJob(r *Read) (err error) {
-	j := r.job
+	j := jobOf(r)
 	if j == nil || j.shard != s || j.term != s.term || j.round != s.round {
 		j = &runningJob{step: jobs[r.Call.Method](r.Call.Request), shard: s, term: s.term, round: s.round}
 	}
-	r.job, r.archive = nil, nil
+	r.archive = nil
 	var next *Background
 	if err = j.err; err == nil {
 		r.Call.Response, next, err = j.step(s)
@@ -69,8 +78,8 @@ func (s *Shard) runJob(r *Read) (err error) {
 	if err != nil || next == nil {
 		return err
 	}
-	r.job, j.work, r.Stale = j, *next, true // leadership was confirmed for the first step
-	r.archive = &archiveRead{fetch: func(ctx context.Context, _ *persistence.ArchivedGrain) error {
+	j.work, r.Stale = *next, true // leadership was confirmed for the first step
+	r.archive = &archiveRead{job: j, fetch: func(ctx context.Context, _ *persistence.ArchivedGrain) error {
 		if j.err = ctx.Err(); j.err == nil && next.Run != nil {
 			j.err = next.Run(ctx)
 		}

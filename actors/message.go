@@ -172,8 +172,7 @@ type Read struct {
 	// Done is called once. It must not block.
 	Done func(*Read)
 
-	archive *archiveRead
-	job     *runningJob
+	archive offShardWork // may be nil
 
 	wait   uint64  // index that must be committed first
 	token  uint64  // confirmation that must have come

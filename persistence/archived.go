@@ -89,13 +89,13 @@ func (s *Store) scanSegment(ctx context.Context, info entry.Segment, after Place
 	if err != nil {
 		return nil, after, err
 	}
-	wanted, err := filter.wantedBlocks(ctx, r)
+	wanted, err := wantedBlocks(ctx, r, filter)
 	if err != nil {
 		return nil, after, err
 	}
 	for n := r.BlockOf(after.Index + 1); after.Index < upto && maxBytes > 0; n++ {
 		b := &r.Blocks()[n]
-		tombstones, err := filter.needsTombstones(b, pending)
+		tombstones, err := pending.wantedIn(b, filter)
 		if err != nil {
 			return entries, after, err
 		}

@@ -68,7 +68,7 @@ func (f Filter) wants(b *segment.Block) bool {
 }
 
 // wantedBlocks reports for each block of a segment whether it may have wanted records.
-func (f Filter) wantedBlocks(ctx context.Context, r *segment.Reader) (wanted []bool, err error) {
+func wantedBlocks(ctx context.Context, r *segment.Reader, f Filter) (wanted []bool, err error) {
 	var spans [][]segment.Span
 	if f.Spans != nil {
 		spans, err = r.Spans(ctx)
@@ -92,12 +92,12 @@ func (f Filter) wantedBlocks(ctx context.Context, r *segment.Reader) (wanted []b
 	return wanted, err
 }
 
-// needsTombstones reports whether a block has wanted tombstones that its list of streams does not show.
-func (f Filter) needsTombstones(b *segment.Block, pending pendingErasures) (bool, error) {
+// wantedIn reports whether a block has wanted tombstones that its list of streams does not show.
+func (p pendingErasures) wantedIn(b *segment.Block, f Filter) (bool, error) {
 	if !f.Tombstones || f.Stream == "" || b.MaxTime < f.NotBefore {
 		return false, nil
 	}
-	return pending.between(b.First, b.Last)
+	return p.between(b.First, b.Last)
 }
 
 func (f Filter) selection() segment.Selection {
