@@ -43,7 +43,7 @@ buf := "$$("$(CURDIR)/scripts/tool.sh" buf)"
 modules   := . ./examples/ownkind ./test/peers
 workspace := GOWORK="$(CURDIR)/build/modules.work"
 
-first_build_notice := [ -e bin/granary ] || echo "The first build takes up to 7 minutes on 2 cores. Later ones take seconds."
+first_build_notice := [ -e bin/granary ] || echo "The first build takes about 5 minutes on 2 cores. Later ones take seconds."
 
 .PHONY: help
 help: ## Show this list

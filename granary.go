@@ -2,7 +2,7 @@
 // own. docs/reference/kinds.md walks through it; examples/ownkind is what comes out.
 //
 // Here lives the way from the process (arguments, streams, signals) to package commands and back (the exit code), and the
-// choice of what a node is made of; nothing else. Here never live kinds: whoever calls [Main] brings them.
+// choice of what a node is made of; nothing else. [Main] adds the system's kinds to those of its caller.
 //
 // Invariant: the binary that Granary is released as is made by the same function as everyone's own.
 package granary

@@ -51,7 +51,9 @@
 //	  archiver*     seals, rewrites, replicates and collects segments
 //	  expiry*       the calls to other shards that retention needs
 //	  exporter      reads a node's replicas for a backup
-//	  scan          reads across shards in pages, from the journal or its columns; group aggregates on the leader
+//	  scan          reads across shards in pages, from the journal or its columnar copies
+//	  columns       the format of those copies
+//	  group         aggregates the events of an app on a leader
 //	  published     decodes the messages in journal records
 //	lifecycle/
 //	  bootstrap     forms, joins and leaves a cluster; rejects copied or foreign data directories

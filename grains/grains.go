@@ -12,12 +12,12 @@
 // An author declares a [Kind] and passes it to granary.Main. Package actors then calls its handlers through a [Runner],
 // one turn at a time for each grain, and again when it replays the journal.
 //
-// The packages below this one hold all other code that runs inside a turn. Start with the ready-made user, product and
+// The packages below this one hold the kinds and what their turns run. Start with the ready-made user, product and
 // account, or with the smaller kinds in samples. ARCHITECTURE.md lists the rest.
 //
 // # Raising a version
 //
-// Records keep the version that ran, and are folded by it for ever. So when a handler is to compute something else:
+// Records keep the version that ran, and only it replays them. So when a handler is to compute something else:
 //
 //  1. copy the handlers that change and give the copies the name of their version: charged becomes chargedV2;
 //  2. list them, with the unchanged ones and the queries, under Earlier:

@@ -1,5 +1,5 @@
 // Package persistence stores the journal, and all that is derived from it, in one Pebble store per node. It does not
-// know what an event means: turns, routing and consensus are in the layers above. Package entry defines the bytes of
+// know what an event means: turns, routing and consensus are in the layers above. internal/entry defines the bytes of
 // entries and records.
 //
 // A node opens one [Store]. For each shard, the Raft goroutine appends to a [Log], and the shard's goroutine owns an

@@ -43,9 +43,13 @@ func TestGoAPI(t *testing.T) {
 	}
 }
 
-// TestExampleUsesTheAPI builds and tests the previous release's example module against the working tree.
+// TestExampleUsesTheAPI builds and tests the previous release's example module against the working tree, and
+// builds its example of a client.
 func TestExampleUsesTheAPI(t *testing.T) {
-	example := filepath.Join(extractPrevious(t), "examples/ownkind")
+	examples := filepath.Join(extractPrevious(t), "examples")
+	example := filepath.Join(examples, "ownkind")
+	must(t, os.Mkdir(filepath.Join(example, "cards"), 0o700))
+	must(t, os.Rename(filepath.Join(examples, "cards/main.go"), filepath.Join(example, "cards/main.go")))
 	run(t, example, "go", "mod", "edit", "-replace", module+"="+root)
 	t.Setenv("GOWORK", filepath.Join(example, "go.work")) // a workspace shares the working tree's compiled packages
 	run(t, example, "go", "work", "init", ".", root)
@@ -89,7 +93,7 @@ func (m manual) add(file, text string) {
 
 var (
 	// shownPackage matches the import paths that the manual shows, relative to the module.
-	shownPackage = regexp.MustCompile(`^(|/client|/grains(/(grainstest|catalog|window|portable))?|/proto/.*)$`)
+	shownPackage = regexp.MustCompile(`^(|/client|/grains(/(grainstest|catalog|window|portable))?|/proto/.*/v1)$`)
 
 	// These match the lines of apidiff. A name of the root package has no path.
 	removedPackage = regexp.MustCompile(`^- package ` + regexp.QuoteMeta(module) + `(\S*): removed$`)
@@ -112,6 +116,9 @@ func (m manual) isBrokenBy(change string) bool {
 		return false
 	}
 	names := identifier.FindAllString(typeParameters.ReplaceAllString(match[2], ""), -1)
+	if strings.HasSuffix(match[2], "VT") {
+		return false // only hot messages have fast codecs; TestExampleUsesTheAPI compiles those that are shown
+	}
 	if strings.HasPrefix(what, "added") {
 		// A new method breaks the implementations of its interface. Those of generated services are ours.
 		return m[names[0]] && !strings.HasPrefix(path, "/proto/")
@@ -139,6 +146,7 @@ func TestManualLimitsTheAPI(t *testing.T) {
 		"- ./grains/window.Window.Len: added":                    true,
 		"- ./proto/granary/v1.Service.Dial: added":               false,
 		"- ./proto/granary/v1.Service.Dial: removed":             true,
+		"- package " + module + "/proto/granary/v1: removed":     true,
 		"- package " + module + "/grains/portable: removed":      true,
 		"- package " + module + "/loadtest/rows: removed":        false,
 		"a line in an unknown format":                            true,

@@ -36,7 +36,7 @@ var testProbes = []symbol{
 	{"cluster/history/scan", "RecordsRead"}, {"cluster/history/scan", "ColumnRowsRead"},
 	{"cluster/history/scan", "ColumnBytesRead"},
 	{"cli/config", "Sample"}, {"cli/config", "Table"}, {"cluster/replication", "ReplicaID"}, {name: "Persisted"},
-	{"loadtest/ratings", "Open"}, {"loadtest/transactions", "Open"}, {name: "Summary"},
+	{"loadtest/ratings", "Open"}, {"loadtest/transactions", "Open"}, {"loadtest/judge", "Summary"},
 }
 
 // calledFromOutside matches the files whose callers are users' programs, generated code or test drivers.
