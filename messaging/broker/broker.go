@@ -51,7 +51,7 @@ type Broker struct {
 	AppSources AppSources
 	// Timers, if set before the first use, returns the timers that count in the decisions on an app's feeds.
 	Timers func(ctx context.Context, app string, feeds []ordered.Feed) ([]ordered.Timer, error)
-	// AwaitSends waits until the sends of all stored events have arrived. It must be set together with Apps.
+	// AwaitSends waits until the sends of all stored events have arrived. It must be set together with AppSources.
 	AwaitSends func(context.Context) error
 	// Problems is the board for the workers that use this broker. It may be nil.
 	Problems *problem.Board

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/apps"
 	"github.com/granary-dev/granary/cluster/history/published"
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/cluster/routing/shardcall"
@@ -56,6 +57,7 @@ func newRecorder(t *testing.T, topics ...string) *recorder {
 	n := testnode.Start(t, node.Options{Catalog: catalog, Shards: 4, Now: now})
 	r.broker = broker.New(catalog, n.Router(), shardcall.SystemClock{})
 	r.broker.AppSources, r.broker.Now, r.broker.Problems = r, now, &problem.Board{}
+	r.broker.AwaitSends = apps.New(catalog, n.Router(), shardcall.SystemClock{}).Barrier.AwaitAll
 	for _, name := range topics {
 		must(r.broker.CreateTopic(t.Context(), &pb.CreateTopicRequest{Topic: &pb.Topic{Name: name}}))
 	}
