@@ -26,6 +26,7 @@ var fixedLives = []struct {
 	{"erasing an undone payment's card keeps the news of its correction", 70164, "actors/", 0x10e6405},
 	{"an app whose actor takes events has a backtest", 20, "", 0x20c2f9a0},
 	{"a gain has its known labels, and leaves out stopped payments", 12, "time/,actors/", 0xbe923ae2},
+	{"erasure takes the news of a retracted payment that has a later label", 527472460, "", 0xa1bfa59a},
 }
 
 func checksumOf(story []step) uint32 { return crc32.ChecksumIEEE([]byte(format(story))) }

@@ -148,7 +148,7 @@ func (m *Model) Erase(entity string, key int) {
 			continue
 		}
 		r.Erased = now
-		takesOver := func(next *Record) bool { return next.ID == r.ID && next.Arrived > r.Arrived }
+		takesOver := func(next *Record) bool { return next.Type == r.Type && next.ID == r.ID && next.Arrived > r.Arrived }
 		if r.Retracted != 0 && slices.ContainsFunc(m.Records, takesOver) { // the news is about that event now
 			continue
 		}
