@@ -33,8 +33,8 @@ func CheckWith(source string, files Files, scripts Scripts) (_ *appv1.Spec, warn
 	if problem != nil {
 		return nil, nil, Problems{*problem}.withInvisible(source)
 	}
-	p := &parser{reader: reader{lines: strings.Split(source, "\n")}, spec: &appv1.Spec{}, files: files,
-		scripts: scripts, variables: map[string][]rule.Variable{}, derived: map[string][]expression{},
+	p := &parser{reader: reader{lines: strings.Split(source, "\n")}, spec: &appv1.Spec{Defaults: CurrentDefaults},
+		files: files, scripts: scripts, variables: map[string][]rule.Variable{}, derived: map[string][]expression{},
 		decideOptions: map[string]map[string]*yaml.Node{}}
 	p.file(root)
 	if len(p.problems) > 0 {

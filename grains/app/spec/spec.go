@@ -41,6 +41,9 @@ const (
 	MaxStale  = time.Minute
 )
 
+// CurrentDefaults is the revision of the defaults that the parser applies. A stored spec keeps its own.
+const CurrentDefaults = 1
+
 // LatestEdition is the edition that new files should name.
 const LatestEdition = 2
 

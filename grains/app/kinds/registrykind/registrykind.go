@@ -26,11 +26,11 @@ const MaxHistory = 256
 // Kind has the versions of one app. The versions share their handlers, which act on a new field or event only if it is
 // present.
 var Kind = grains.Kind[*pb.App]{
-	Name: app.RegistryKind, Version: 4, Doc: "The versions of an app.",
+	Name: app.RegistryKind, Version: 5, Doc: "The versions of an app.",
 	Handlers: registryHandlers,
 	Earlier: []grains.Logic[*pb.App]{
 		{Version: 1, Handlers: registryHandlers}, {Version: 2, Handlers: registryHandlers},
-		{Version: 3, Handlers: registryHandlers},
+		{Version: 3, Handlers: registryHandlers}, {Version: 4, Handlers: registryHandlers},
 	},
 }
 

@@ -39,7 +39,9 @@ type AppVersion struct {
 	// Why it was applied. It is omitted for a caller that may only publish.
 	Message string `protobuf:"bytes,6,opt,name=message,proto3" json:"message,omitempty"`
 	// The author's name at the OIDC provider at that time, if known. It is for display, and may not be unique.
-	AuthorName    string `protobuf:"bytes,7,opt,name=author_name,json=authorName,proto3" json:"author_name,omitempty"`
+	AuthorName string `protobuf:"bytes,7,opt,name=author_name,json=authorName,proto3" json:"author_name,omitempty"`
+	// If it was made by a rollback, the version that it restores.
+	Restores      uint32 `protobuf:"varint,8,opt,name=restores,proto3" json:"restores,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -121,6 +123,13 @@ func (x *AppVersion) GetAuthorName() string {
 		return x.AuthorName
 	}
 	return ""
+}
+
+func (x *AppVersion) GetRestores() uint32 {
+	if x != nil {
+		return x.Restores
+	}
+	return 0
 }
 
 // App is the status of an app.
@@ -576,9 +585,15 @@ type ApplyAppRequest struct {
 	// The caller's name, for a cluster without credentials. Otherwise the credential is the author.
 	Author string `protobuf:"bytes,6,opt,name=author,proto3" json:"author,omitempty"`
 	// The text of each script by its path in the file. For one that is left out, the newest version's is kept.
-	Scripts       map[string]string `protobuf:"bytes,7,rep,name=scripts,proto3" json:"scripts,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Scripts map[string]string `protobuf:"bytes,7,rep,name=scripts,proto3" json:"scripts,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// Apply the file although it has harms. Without this, such a call fails with CONFIRMATION_REQUIRED.
+	Confirm bool `protobuf:"varint,8,opt,name=confirm,proto3" json:"confirm,omitempty"`
+	// Roll this app back instead of applying a file. The restored version keeps its meaning.
+	RollbackApp string `protobuf:"bytes,9,opt,name=rollback_app,json=rollbackApp,proto3" json:"rollback_app,omitempty"`
+	// The version to restore. 0 means the latest earlier one that no rollback has taken back.
+	RollbackVersion uint32 `protobuf:"varint,10,opt,name=rollback_version,json=rollbackVersion,proto3" json:"rollback_version,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *ApplyAppRequest) Reset() {
@@ -658,6 +673,27 @@ func (x *ApplyAppRequest) GetScripts() map[string]string {
 		return x.Scripts
 	}
 	return nil
+}
+
+func (x *ApplyAppRequest) GetConfirm() bool {
+	if x != nil {
+		return x.Confirm
+	}
+	return false
+}
+
+func (x *ApplyAppRequest) GetRollbackApp() string {
+	if x != nil {
+		return x.RollbackApp
+	}
+	return ""
+}
+
+func (x *ApplyAppRequest) GetRollbackVersion() uint32 {
+	if x != nil {
+		return x.RollbackVersion
+	}
+	return 0
 }
 
 // ModelFile is the file of an imported model.
@@ -743,7 +779,11 @@ type ApplyAppResponse struct {
 	// not a stop, or ends the decisions of an event.
 	Risky bool `protobuf:"varint,7,opt,name=risky,proto3" json:"risky,omitempty"`
 	// The version has changed scripts, which do not run until its backfill has ended.
-	ScriptsWait   bool `protobuf:"varint,8,opt,name=scripts_wait,json=scriptsWait,proto3" json:"scripts_wait,omitempty"`
+	ScriptsWait bool `protobuf:"varint,8,opt,name=scripts_wait,json=scriptsWait,proto3" json:"scripts_wait,omitempty"`
+	// What the version would lose, refuse or compute differently. Applying it needs confirm.
+	Harms []string `protobuf:"bytes,9,rep,name=harms,proto3" json:"harms,omitempty"`
+	// For a rollback, the version that it restores.
+	Restores      uint32 `protobuf:"varint,10,opt,name=restores,proto3" json:"restores,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -832,6 +872,20 @@ func (x *ApplyAppResponse) GetScriptsWait() bool {
 		return x.ScriptsWait
 	}
 	return false
+}
+
+func (x *ApplyAppResponse) GetHarms() []string {
+	if x != nil {
+		return x.Harms
+	}
+	return nil
+}
+
+func (x *ApplyAppResponse) GetRestores() uint32 {
+	if x != nil {
+		return x.Restores
+	}
+	return 0
 }
 
 // ListAppsRequest is the request of ListApps.
@@ -2684,7 +2738,7 @@ var File_granary_app_v1_app_proto protoreflect.FileDescriptor
 
 const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\n" +
-	"\x18granary/app/v1/app.proto\x12\x0egranary.app.v1\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1agranary/app/v1/actor.proto\x1a\x1dgranary/app/v1/decision.proto\x1a\x1cgranary/app/v1/explain.proto\x1a\x1agranary/app/v1/lists.proto\x1a\x1bgranary/app/v1/models.proto\x1a\x19granary/app/v1/rank.proto\x1a\x19granary/app/v1/spec.proto\x1a\x1agranary/app/v1/stats.proto\"\xf4\x01\n" +
+	"\x18granary/app/v1/app.proto\x12\x0egranary.app.v1\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1agranary/app/v1/actor.proto\x1a\x1dgranary/app/v1/decision.proto\x1a\x1cgranary/app/v1/explain.proto\x1a\x1agranary/app/v1/lists.proto\x1a\x1bgranary/app/v1/models.proto\x1a\x19granary/app/v1/rank.proto\x1a\x19granary/app/v1/spec.proto\x1a\x1agranary/app/v1/stats.proto\"\x90\x02\n" +
 	"\n" +
 	"AppVersion\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x129\n" +
@@ -2695,7 +2749,8 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\x04spec\x18\x05 \x01(\v2\x14.granary.app.v1.SpecR\x04spec\x12\x18\n" +
 	"\amessage\x18\x06 \x01(\tR\amessage\x12\x1f\n" +
 	"\vauthor_name\x18\a \x01(\tR\n" +
-	"authorName\"\xa3\x05\n" +
+	"authorName\x12\x1a\n" +
+	"\brestores\x18\b \x01(\rR\brestores\"\xa3\x05\n" +
 	"\x03App\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x122\n" +
 	"\x06active\x18\x02 \x01(\v2\x1a.granary.app.v1.AppVersionR\x06active\x124\n" +
@@ -2738,7 +2793,7 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\x04item\x18\x02 \x01(\tR\x04item\x12\x12\n" +
 	"\x04name\x18\x03 \x01(\tR\x04name\x12\x16\n" +
 	"\x06detail\x18\x04 \x01(\tR\x06detail\x12\x1a\n" +
-	"\bbackfill\x18\x05 \x01(\bR\bbackfill\"\xee\x02\n" +
+	"\bbackfill\x18\x05 \x01(\bR\bbackfill\"\xd6\x03\n" +
 	"\x0fApplyAppRequest\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x17\n" +
 	"\adry_run\x18\x02 \x01(\bR\x06dryRun\x12/\n" +
@@ -2746,7 +2801,11 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\x10expected_version\x18\x04 \x01(\rH\x00R\x0fexpectedVersion\x88\x01\x01\x12\x18\n" +
 	"\amessage\x18\x05 \x01(\tR\amessage\x12\x16\n" +
 	"\x06author\x18\x06 \x01(\tR\x06author\x12F\n" +
-	"\ascripts\x18\a \x03(\v2,.granary.app.v1.ApplyAppRequest.ScriptsEntryR\ascripts\x1a:\n" +
+	"\ascripts\x18\a \x03(\v2,.granary.app.v1.ApplyAppRequest.ScriptsEntryR\ascripts\x12\x18\n" +
+	"\aconfirm\x18\b \x01(\bR\aconfirm\x12!\n" +
+	"\frollback_app\x18\t \x01(\tR\vrollbackApp\x12)\n" +
+	"\x10rollback_version\x18\n" +
+	" \x01(\rR\x0frollbackVersion\x1a:\n" +
 	"\fScriptsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x13\n" +
@@ -2754,7 +2813,7 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\tModelFile\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x12\n" +
 	"\x04data\x18\x02 \x01(\fR\x04data\x12\x16\n" +
-	"\x06digest\x18\x03 \x01(\tR\x06digest\"\xff\x01\n" +
+	"\x06digest\x18\x03 \x01(\tR\x06digest\"\xb1\x02\n" +
 	"\x10ApplyAppResponse\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\rR\aversion\x120\n" +
@@ -2763,7 +2822,10 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\bbackfill\x18\x05 \x01(\bR\bbackfill\x12\x1a\n" +
 	"\bwarnings\x18\x06 \x03(\tR\bwarnings\x12\x14\n" +
 	"\x05risky\x18\a \x01(\bR\x05risky\x12!\n" +
-	"\fscripts_wait\x18\b \x01(\bR\vscriptsWait\"\x11\n" +
+	"\fscripts_wait\x18\b \x01(\bR\vscriptsWait\x12\x14\n" +
+	"\x05harms\x18\t \x03(\tR\x05harms\x12\x1a\n" +
+	"\brestores\x18\n" +
+	" \x01(\rR\brestores\"\x11\n" +
 	"\x0fListAppsRequest\";\n" +
 	"\x10ListAppsResponse\x12'\n" +
 	"\x04apps\x18\x01 \x03(\v2\x13.granary.app.v1.AppR\x04apps\"!\n" +

@@ -50,6 +50,11 @@ func (m *AppVersion) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Restores != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Restores))
+		i--
+		dAtA[i] = 0x40
+	}
 	if len(m.AuthorName) > 0 {
 		i -= len(m.AuthorName)
 		copy(dAtA[i:], m.AuthorName)
@@ -516,6 +521,24 @@ func (m *ApplyAppRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.RollbackVersion != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.RollbackVersion))
+		i--
+		dAtA[i] = 0x50
+	}
+	if len(m.RollbackApp) > 0 {
+		i -= len(m.RollbackApp)
+		copy(dAtA[i:], m.RollbackApp)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.RollbackApp)))
+		i--
+		dAtA[i] = 0x4a
+	}
+	if m.Confirm {
+		i--
+		dAtA[i] = 1
+		i--
+		dAtA[i] = 0x40
+	}
 	if len(m.Scripts) > 0 {
 		for k := range m.Scripts {
 			v := m.Scripts[k]
@@ -655,6 +678,20 @@ func (m *ApplyAppResponse) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.Restores != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Restores))
+		i--
+		dAtA[i] = 0x50
+	}
+	if len(m.Harms) > 0 {
+		for iNdEx := len(m.Harms) - 1; iNdEx >= 0; iNdEx-- {
+			i -= len(m.Harms[iNdEx])
+			copy(dAtA[i:], m.Harms[iNdEx])
+			i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.Harms[iNdEx])))
+			i--
+			dAtA[i] = 0x4a
+		}
 	}
 	if m.ScriptsWait {
 		i--
@@ -2323,6 +2360,9 @@ func (m *AppVersion) SizeVT() (n int) {
 	if l > 0 {
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
+	if m.Restores != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.Restores))
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -2549,6 +2589,16 @@ func (m *ApplyAppRequest) SizeVT() (n int) {
 			n += mapEntrySize + 1 + protohelpers.SizeOfVarint(uint64(mapEntrySize))
 		}
 	}
+	if m.Confirm {
+		n += 2
+	}
+	l = len(m.RollbackApp)
+	if l > 0 {
+		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if m.RollbackVersion != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.RollbackVersion))
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -2611,6 +2661,15 @@ func (m *ApplyAppResponse) SizeVT() (n int) {
 	}
 	if m.ScriptsWait {
 		n += 2
+	}
+	if len(m.Harms) > 0 {
+		for _, s := range m.Harms {
+			l = len(s)
+			n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+		}
+	}
+	if m.Restores != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.Restores))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -3373,6 +3432,10 @@ func (m *AppVersion) UnmarshalVT(dAtA []byte) (err error) {
 			if m.AuthorName, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "AuthorName"); err != nil {
 				return err
 			}
+		case 8:
+			if m.Restores, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Restores"); err != nil {
+				return err
+			}
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3834,6 +3897,22 @@ func (m *ApplyAppRequest) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			m.Scripts[mapkey] = mapvalue
 			iNdEx = postIndex
+		case 8:
+			var v int
+			var varint uint64
+			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Confirm"); err != nil {
+				return err
+			}
+			v = int(varint)
+			m.Confirm = bool(v != 0)
+		case 9:
+			if m.RollbackApp, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "RollbackApp"); err != nil {
+				return err
+			}
+		case 10:
+			if m.RollbackVersion, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "RollbackVersion"); err != nil {
+				return err
+			}
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3955,6 +4034,17 @@ func (m *ApplyAppResponse) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			v = int(varint)
 			m.ScriptsWait = bool(v != 0)
+		case 9:
+			var postIndex int
+			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Harms"); err != nil {
+				return err
+			}
+			m.Harms = append(m.Harms, string(dAtA[iNdEx:postIndex]))
+			iNdEx = postIndex
+		case 10:
+			if m.Restores, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Restores"); err != nil {
+				return err
+			}
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -5520,6 +5610,10 @@ func (m *AppVersion) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			if m.AuthorName, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "AuthorName"); err != nil {
 				return err
 			}
+		case 8:
+			if m.Restores, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Restores"); err != nil {
+				return err
+			}
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -6017,6 +6111,22 @@ func (m *ApplyAppRequest) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			m.Scripts[mapkey] = mapvalue
 			iNdEx = postIndex
+		case 8:
+			var v int
+			var varint uint64
+			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Confirm"); err != nil {
+				return err
+			}
+			v = int(varint)
+			m.Confirm = bool(v != 0)
+		case 9:
+			if m.RollbackApp, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "RollbackApp"); err != nil {
+				return err
+			}
+		case 10:
+			if m.RollbackVersion, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "RollbackVersion"); err != nil {
+				return err
+			}
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -6139,6 +6249,21 @@ func (m *ApplyAppResponse) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			v = int(varint)
 			m.ScriptsWait = bool(v != 0)
+		case 9:
+			var postIndex int
+			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Harms"); err != nil {
+				return err
+			}
+			var stringValue string
+			if (postIndex - iNdEx) > 0 {
+				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
+			}
+			m.Harms = append(m.Harms, stringValue)
+			iNdEx = postIndex
+		case 10:
+			if m.Restores, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Restores"); err != nil {
+				return err
+			}
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err

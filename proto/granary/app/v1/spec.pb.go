@@ -240,7 +240,9 @@ type Spec struct {
 	// The types of scripted actors.
 	Actors []*ActorSpec `protobuf:"bytes,16,rep,name=actors,proto3" json:"actors,omitempty"`
 	// The services that actors can call.
-	Endpoints     []*EndpointSpec `protobuf:"bytes,17,rep,name=endpoints,proto3" json:"endpoints,omitempty"`
+	Endpoints []*EndpointSpec `protobuf:"bytes,17,rep,name=endpoints,proto3" json:"endpoints,omitempty"`
+	// The revision of the defaults with which the file was read: 0 before release 0.9.0, and 1 since.
+	Defaults      uint32 `protobuf:"varint,18,opt,name=defaults,proto3" json:"defaults,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -378,6 +380,13 @@ func (x *Spec) GetEndpoints() []*EndpointSpec {
 		return x.Endpoints
 	}
 	return nil
+}
+
+func (x *Spec) GetDefaults() uint32 {
+	if x != nil {
+		return x.Defaults
+	}
+	return 0
 }
 
 // EndpointSpec is a service that takes the requests of ctx.http.
@@ -1065,7 +1074,11 @@ type Field struct {
 	// For a list of objects, their members.
 	Members []*Field `protobuf:"bytes,7,rep,name=members,proto3" json:"members,omitempty"`
 	// In a line, a hash of how its parent reads or computes the value. It is 0 for the line's own fields.
-	Origin        uint64 `protobuf:"fixed64,8,opt,name=origin,proto3" json:"origin,omitempty"`
+	Origin uint64 `protobuf:"fixed64,8,opt,name=origin,proto3" json:"origin,omitempty"`
+	// It is required because this rule can stop an event, and reads it.
+	RequiredBy string `protobuf:"bytes,9,opt,name=required_by,json=requiredBy,proto3" json:"required_by,omitempty"`
+	// A live event with a negative value is refused, because this rule can stop an event, and reads a sum of it.
+	SummedBy      string `protobuf:"bytes,10,opt,name=summed_by,json=summedBy,proto3" json:"summed_by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1154,6 +1167,20 @@ func (x *Field) GetOrigin() uint64 {
 		return x.Origin
 	}
 	return 0
+}
+
+func (x *Field) GetRequiredBy() string {
+	if x != nil {
+		return x.RequiredBy
+	}
+	return ""
+}
+
+func (x *Field) GetSummedBy() string {
+	if x != nil {
+		return x.SummedBy
+	}
+	return ""
 }
 
 // EventSpec declares a type of event.
@@ -3518,7 +3545,7 @@ var File_granary_app_v1_spec_proto protoreflect.FileDescriptor
 
 const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"\n" +
-	"\x19granary/app/v1/spec.proto\x12\x0egranary.app.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9f\x05\n" +
+	"\x19granary/app/v1/spec.proto\x12\x0egranary.app.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xbb\x05\n" +
 	"\x04Spec\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x121\n" +
 	"\x06events\x18\x02 \x03(\v2\x19.granary.app.v1.EventSpecR\x06events\x126\n" +
@@ -3535,7 +3562,8 @@ const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"\x05folds\x18\x0f \x01(\bR\x05folds\x124\n" +
 	"\asources\x18\f \x03(\v2\x1a.granary.app.v1.SourceSpecR\asources\x121\n" +
 	"\x06actors\x18\x10 \x03(\v2\x19.granary.app.v1.ActorSpecR\x06actors\x12:\n" +
-	"\tendpoints\x18\x11 \x03(\v2\x1c.granary.app.v1.EndpointSpecR\tendpoints\"[\n" +
+	"\tendpoints\x18\x11 \x03(\v2\x1c.granary.app.v1.EndpointSpecR\tendpoints\x12\x1a\n" +
+	"\bdefaults\x18\x12 \x01(\rR\bdefaults\"[\n" +
 	"\fEndpointSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03url\x18\x02 \x01(\tR\x03url\x12%\n" +
@@ -3585,7 +3613,7 @@ const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"\x06header\x18\x02 \x01(\tR\x06header\"9\n" +
 	"\vSourceRoute\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
-	"\x06events\x18\x02 \x03(\tR\x06events\"\x84\x02\n" +
+	"\x06events\x18\x02 \x03(\tR\x06events\"\xc2\x02\n" +
 	"\x05Field\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12(\n" +
 	"\x04type\x18\x02 \x01(\x0e2\x14.granary.app.v1.TypeR\x04type\x12\x12\n" +
@@ -3594,7 +3622,11 @@ const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"\x05value\x18\x05 \x01(\tR\x05value\x12.\n" +
 	"\aelement\x18\x06 \x01(\x0e2\x14.granary.app.v1.TypeR\aelement\x12/\n" +
 	"\amembers\x18\a \x03(\v2\x15.granary.app.v1.FieldR\amembers\x12\x16\n" +
-	"\x06origin\x18\b \x01(\x06R\x06origin\"\x94\x03\n" +
+	"\x06origin\x18\b \x01(\x06R\x06origin\x12\x1f\n" +
+	"\vrequired_by\x18\t \x01(\tR\n" +
+	"requiredBy\x12\x1b\n" +
+	"\tsummed_by\x18\n" +
+	" \x01(\tR\bsummedBy\"\x94\x03\n" +
 	"\tEventSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12-\n" +
 	"\x06fields\x18\x02 \x03(\v2\x15.granary.app.v1.FieldR\x06fields\x12\x0e\n" +

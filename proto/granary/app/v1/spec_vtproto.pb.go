@@ -47,6 +47,13 @@ func (m *Spec) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Defaults != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Defaults))
+		i--
+		dAtA[i] = 0x1
+		i--
+		dAtA[i] = 0x90
+	}
 	if len(m.Endpoints) > 0 {
 		for iNdEx := len(m.Endpoints) - 1; iNdEx >= 0; iNdEx-- {
 			size, err := m.Endpoints[iNdEx].MarshalToSizedBufferVT(dAtA[:i])
@@ -777,6 +784,20 @@ func (m *Field) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if len(m.SummedBy) > 0 {
+		i -= len(m.SummedBy)
+		copy(dAtA[i:], m.SummedBy)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.SummedBy)))
+		i--
+		dAtA[i] = 0x52
+	}
+	if len(m.RequiredBy) > 0 {
+		i -= len(m.RequiredBy)
+		copy(dAtA[i:], m.RequiredBy)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.RequiredBy)))
+		i--
+		dAtA[i] = 0x4a
 	}
 	if m.Origin != 0 {
 		i -= 8
@@ -2857,6 +2878,9 @@ func (m *Spec) SizeVT() (n int) {
 			n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
 		}
 	}
+	if m.Defaults != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.Defaults))
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -3149,6 +3173,14 @@ func (m *Field) SizeVT() (n int) {
 	}
 	if m.Origin != 0 {
 		n += 9
+	}
+	l = len(m.RequiredBy)
+	if l > 0 {
+		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	l = len(m.SummedBy)
+	if l > 0 {
+		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -4219,6 +4251,10 @@ func (m *Spec) UnmarshalVT(dAtA []byte) (err error) {
 				return err
 			}
 			iNdEx = postIndex
+		case 18:
+			if m.Defaults, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Defaults"); err != nil {
+				return err
+			}
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -4712,6 +4748,14 @@ func (m *Field) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			m.Origin = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
 			iNdEx += 8
+		case 9:
+			if m.RequiredBy, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "RequiredBy"); err != nil {
+				return err
+			}
+		case 10:
+			if m.SummedBy, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "SummedBy"); err != nil {
+				return err
+			}
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err

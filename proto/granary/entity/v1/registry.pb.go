@@ -1002,7 +1002,9 @@ type Applied struct {
 	// As in ApplyAppRequest.
 	Message string `protobuf:"bytes,5,opt,name=message,proto3" json:"message,omitempty"`
 	// As in Apply.
-	AuthorName    string `protobuf:"bytes,6,opt,name=author_name,json=authorName,proto3" json:"author_name,omitempty"`
+	AuthorName string `protobuf:"bytes,6,opt,name=author_name,json=authorName,proto3" json:"author_name,omitempty"`
+	// As in Apply.
+	Restores      uint32 `protobuf:"varint,7,opt,name=restores,proto3" json:"restores,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1077,6 +1079,13 @@ func (x *Applied) GetAuthorName() string {
 		return x.AuthorName
 	}
 	return ""
+}
+
+func (x *Applied) GetRestores() uint32 {
+	if x != nil {
+		return x.Restores
+	}
+	return 0
 }
 
 // Backfill is the filling of the series that have the same since.
@@ -1378,7 +1387,9 @@ type Apply struct {
 	// If it changes only the scripts of a pending version, the active version gets them too.
 	FixScripts bool `protobuf:"varint,15,opt,name=fix_scripts,json=fixScripts,proto3" json:"fix_scripts,omitempty"`
 	// From now on, the app keeps its former timers. Earlier releases did not.
-	KeepTimers    bool `protobuf:"varint,16,opt,name=keep_timers,json=keepTimers,proto3" json:"keep_timers,omitempty"`
+	KeepTimers bool `protobuf:"varint,16,opt,name=keep_timers,json=keepTimers,proto3" json:"keep_timers,omitempty"`
+	// For a rollback, the version that it restores.
+	Restores      uint32 `protobuf:"varint,17,opt,name=restores,proto3" json:"restores,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1523,6 +1534,13 @@ func (x *Apply) GetKeepTimers() bool {
 		return x.KeepTimers
 	}
 	return false
+}
+
+func (x *Apply) GetRestores() uint32 {
+	if x != nil {
+		return x.Restores
+	}
+	return 0
 }
 
 // AppRebuild has the options of a rebuild.
@@ -2114,7 +2132,7 @@ const file_granary_entity_v1_registry_proto_rawDesc = "" +
 	"\x0funsupplied_from\x18\a \x01(\x03R\x0eunsuppliedFrom\"I\n" +
 	"\bSupplied\x12\x14\n" +
 	"\x05since\x18\x01 \x01(\x03R\x05since\x12'\n" +
-	"\x0funsupplied_from\x18\x02 \x01(\x03R\x0eunsuppliedFrom\"\x9a\x01\n" +
+	"\x0funsupplied_from\x18\x02 \x01(\x03R\x0eunsuppliedFrom\"\xb6\x01\n" +
 	"\aApplied\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x12\n" +
 	"\x04time\x18\x02 \x01(\x03R\x04time\x12\x10\n" +
@@ -2122,7 +2140,8 @@ const file_granary_entity_v1_registry_proto_rawDesc = "" +
 	"\x06author\x18\x04 \x01(\tR\x06author\x12\x18\n" +
 	"\amessage\x18\x05 \x01(\tR\amessage\x12\x1f\n" +
 	"\vauthor_name\x18\x06 \x01(\tR\n" +
-	"authorName\"\xe7\x01\n" +
+	"authorName\x12\x1a\n" +
+	"\brestores\x18\a \x01(\rR\brestores\"\xe7\x01\n" +
 	"\bBackfill\x12\x14\n" +
 	"\x05since\x18\x01 \x01(\x03R\x05since\x12\x16\n" +
 	"\x06bounds\x18\x02 \x03(\x06R\x06bounds\x12\x12\n" +
@@ -2140,7 +2159,7 @@ const file_granary_entity_v1_registry_proto_rawDesc = "" +
 	"\x04list\x18\x01 \x01(\tR\x04list\"8\n" +
 	"\x06HotKey\x12\x12\n" +
 	"\x04hash\x18\x01 \x01(\x06R\x04hash\x12\x1a\n" +
-	"\breported\x18\x02 \x01(\x03R\breported\"\xd2\x04\n" +
+	"\breported\x18\x02 \x01(\x03R\breported\"\xee\x04\n" +
 	"\x05Apply\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12(\n" +
 	"\x04spec\x18\x02 \x01(\v2\x14.granary.app.v1.SpecR\x04spec\x12\x16\n" +
@@ -2162,7 +2181,8 @@ const file_granary_entity_v1_registry_proto_rawDesc = "" +
 	"\vfix_scripts\x18\x0f \x01(\bR\n" +
 	"fixScripts\x12\x1f\n" +
 	"\vkeep_timers\x18\x10 \x01(\bR\n" +
-	"keepTimersB\x13\n" +
+	"keepTimers\x12\x1a\n" +
+	"\brestores\x18\x11 \x01(\rR\brestoresB\x13\n" +
 	"\x11_expected_version\"M\n" +
 	"\n" +
 	"AppRebuild\x12!\n" +

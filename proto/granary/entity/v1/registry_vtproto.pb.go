@@ -850,6 +850,11 @@ func (m *Applied) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Restores != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Restores))
+		i--
+		dAtA[i] = 0x38
+	}
 	if len(m.AuthorName) > 0 {
 		i -= len(m.AuthorName)
 		copy(dAtA[i:], m.AuthorName)
@@ -1114,6 +1119,13 @@ func (m *Apply) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.Restores != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Restores))
+		i--
+		dAtA[i] = 0x1
+		i--
+		dAtA[i] = 0x88
 	}
 	if m.KeepTimers {
 		i--
@@ -1998,6 +2010,9 @@ func (m *Applied) SizeVT() (n int) {
 	if l > 0 {
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
+	if m.Restores != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.Restores))
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -2152,6 +2167,9 @@ func (m *Apply) SizeVT() (n int) {
 	}
 	if m.KeepTimers {
 		n += 3
+	}
+	if m.Restores != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.Restores))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -3054,6 +3072,10 @@ func (m *Applied) UnmarshalVT(dAtA []byte) (err error) {
 			if m.AuthorName, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "AuthorName"); err != nil {
 				return err
 			}
+		case 7:
+			if m.Restores, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Restores"); err != nil {
+				return err
+			}
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3441,6 +3463,10 @@ func (m *Apply) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			v = int(varint)
 			m.KeepTimers = bool(v != 0)
+		case 17:
+			if m.Restores, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Restores"); err != nil {
+				return err
+			}
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
