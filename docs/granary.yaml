@@ -40,7 +40,7 @@ advertise:
   gossip: ""
 
 # Gossip addresses of seed nodes, which may include this node. One reachable seed is enough. A node
-# with seeds never bootstraps a cluster alone.
+# with seeds never bootstraps a cluster alone. Required on every node of a cluster with several.
 join: []
 
 # Number of empty nodes that wait for each other to bootstrap a cluster; use the same value on each.
@@ -101,8 +101,8 @@ oidc:
 # can reach a port can read and write all data.
 insecure: false
 
-# Replicas per shard: 1, 3 or 5. Fixed at bootstrap; granary status warns of another value. A cluster
-# with fewer nodes keeps one replica on each.
+# Replicas per shard: 1, 3 or 5. Fixed at bootstrap; a node with another value does not start. A
+# cluster with fewer nodes keeps one replica on each.
 replication_factor: 3
 
 # Number of shards at bootstrap, a power of two up to 65536; only splits change it later. The default

@@ -57,8 +57,8 @@ var appSubjects = map[string]string{
 
 // otherConditions belong to no single app, even if their subject, such as a view, has an app's name.
 var otherConditions = strings.Fields(`app_failing certificate_expired certificate_expiring certificate_unusable
-	deliveries_failing disk_full feed_stuck feed_times_invalid join_missing kafka_source_dead_letters kafka_source_gap
-	kafka_source_stalled push_failing replication_factor_ignored retention_paused segment_lost source_failing
+	deliveries_failing disk_full feed_stuck feed_times_invalid kafka_source_dead_letters kafka_source_gap
+	kafka_source_stalled push_failing retention_paused segment_lost source_failing
 	subscription_dead_letters subscription_lagging view_failing webhook_paused`)
 
 func TestEveryProblemHasAnAudience(t *testing.T) {

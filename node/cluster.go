@@ -2,6 +2,8 @@ package node
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"time"
 
 	"github.com/granary-dev/granary/cluster/lifecycle/admin"
@@ -81,10 +83,31 @@ func (n *Node) startMember(ctx context.Context, boot bootstrap.Config, peers pee
 	if err := c.boot.CheckNotCopy(ctx); err != nil {
 		return err
 	}
+	if err := n.checkSettings(); err != nil {
+		return err
+	}
 	network.PingClocks(ctx)
 	c.endpoint.StartRouter(n.opts.Catalog)
 	n.run()
-	return n.await(ctx, c.run(e, n.versions.Active()))
+	if err := n.await(ctx, c.run(e, n.versions.Active())); err != nil {
+		return err
+	}
+	return n.checkSettings() // a new member learns the cluster's settings only now
+}
+
+// checkSettings refuses a configuration that promises more safety than the cluster has.
+func (n *Node) checkSettings() error {
+	table, o := n.dir.Placement(), n.opts.Cluster
+	switch {
+	case table == nil || table.Cluster.ID == 0:
+	case o.ReplicationFactor != 0 && o.ReplicationFactor != table.Cluster.ReplicationFactor:
+		return fmt.Errorf("replication_factor is %d, but the cluster's was fixed at %d at bootstrap: set it to %[2]d, "+
+			"or restore a backup as a new cluster with a factor of %[1]d", o.ReplicationFactor, table.Cluster.ReplicationFactor)
+	case o.alone() && n.dir.Size() > 1:
+		return errors.New("a member of a cluster with several nodes needs join, or a disk loss would make it start a " +
+			"second cluster: set join to the gossip addresses of the members")
+	}
+	return nil
 }
 
 // run starts a member's background tasks. The result is closed when the node may serve clients. A new cluster

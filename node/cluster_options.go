@@ -36,7 +36,7 @@ type ClusterOptions struct {
 	// Insecure allows gossip without a key.
 	Insecure bool
 	// ReplicationFactor of a cluster that is formed: 1, 3 or 5; 3 by default. A cluster keeps the one it has,
-	// and warns if another is set.
+	// and a node with another does not start.
 	ReplicationFactor int
 	// AgreeEvery is the pause between two comparisons of a shard's replicas while it takes entries; 5 s by default, and twelve
 	// times that while it takes none.
@@ -45,10 +45,15 @@ type ClusterOptions struct {
 	// goarch that the node says it runs on, and how long it waits for a name that another node has. Tests set them.
 	goarch       string
 	namePatience time.Duration
+	// growsWithoutSeeds lets a test choose the first node without restarting it.
+	growsWithoutSeeds bool
 }
 
 // Several tells whether the node is to have company from the start on.
 func (o *ClusterOptions) Several() bool { return len(o.Seeds) > 0 || o.Expect > 1 }
+
+// alone reports whether the node must stay the only member. It would bootstrap again after a disk loss.
+func (o *ClusterOptions) alone() bool { return !o.Several() && !o.growsWithoutSeeds }
 
 // founders is how many empty nodes form a cluster together; 0: this one only joins. With seeds none forms one alone.
 func (o *ClusterOptions) founders() int {

@@ -114,7 +114,7 @@ func (c *three) options(i int) ProcessOptions {
 		// Dozens of nodes run at a time: with larger tables their logs reserve gigabytes.
 		Options: Options{DataDir: c.dirs[i], Catalog: catalog.Builtin(), Shards: c.shards, CheckpointRecords: 100, Logger: logger, gatherBytes: 4 << 20},
 		Cluster: ClusterOptions{Name: "test", NodeName: fmt.Sprint("n", i+1), ListenPeer: free, ListenGossip: c.gossip[i], Seeds: c.gossip,
-			Expect: len(c.procs), Insecure: true, AgreeEvery: c.agree},
+			Expect: len(c.procs), Insecure: true, AgreeEvery: c.agree, growsWithoutSeeds: true},
 		Listen: free,
 	}
 	if c.change != nil {

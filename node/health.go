@@ -92,45 +92,10 @@ func (n *Node) checkHealth() {
 	n.decisions.CheckDegraded(&n.engine.Problems)
 	var roundTrip time.Duration
 	if c := n.cluster; c != nil {
-		n.checkJoin()
-		n.checkReplicationFactor()
 		n.checkShardCount()
 		roundTrip = c.net.RoundTrip()
 	}
 	n.meter.SampleFlow(roundTrip)
-}
-
-// label names this member in a message.
-func (n *Node) label() string { return n.cluster.net.Label(n.engine.Node) }
-
-// checkJoin warns while the node still has its data: an empty directory cannot show that it belonged to a cluster.
-func (n *Node) checkJoin() {
-	const condition = "join_missing"
-	if n.opts.Cluster.Several() || n.dir.Size() <= 1 {
-		n.engine.Problems.Clear(condition, "")
-		return
-	}
-	n.engine.Problems.Set(problem.Problem{Condition: condition,
-		Message: n.label() + " has no join setting, so a disk loss would start a second cluster",
-		Remedy:  "set join to the gossip addresses of the members, and restart the node"})
-}
-
-// checkReplicationFactor warns once of a setting that has no effect. Neither value changes while the node runs.
-func (n *Node) checkReplicationFactor() {
-	table, set := n.dir.Placement(), n.opts.Cluster.ReplicationFactor
-	if set == 0 || table == nil || table.Cluster.ID == 0 || set == table.Cluster.ReplicationFactor {
-		return
-	}
-	n.factorReported.Do(func() {
-		factor := table.Cluster.ReplicationFactor
-		p := problem.Problem{Condition: "replication_factor_ignored",
-			Message: fmt.Sprintf("%s ignores its replication_factor of %d: the cluster's was fixed at %d at bootstrap",
-				n.label(), set, factor),
-			Remedy: fmt.Sprintf("set it to %d and restart the node; for a factor of %d, restore a backup as a new cluster",
-				factor, set)}
-		n.opts.Logger.Warn(p.Message, "next", p.Remedy)
-		n.engine.Problems.Set(p)
-	})
 }
 
 // checkShardCount warns once of a setting that has no effect. A lower one is normal, because splits add shards.

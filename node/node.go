@@ -66,7 +66,7 @@ type Node struct {
 	// loadingRules is why a starting node is not ready yet, or nil.
 	loadingRules atomic.Pointer[error]
 
-	closed, corruptionLogged, factorReported, shardsChecked sync.Once
+	closed, corruptionLogged, shardsChecked sync.Once
 }
 
 // Start opens the store, replays what the last run left behind, and returns when every shard leads, lacks the logic to

@@ -120,7 +120,7 @@ func (o *Options) bootstrapConfig() bootstrap.Config {
 	cfg := bootstrap.Config{DataDir: o.DataDir, FS: o.FS, Waiting: o.Waiting, Logger: o.Logger}
 	if c := o.Cluster; c != nil {
 		cfg.Founders, cfg.ReplicationFactor = c.founders(), cmp.Or(c.ReplicationFactor, 3)
-		cfg.NameTimeout = cmp.Or(c.namePatience, time.Minute)
+		cfg.NameTimeout, cfg.Alone = cmp.Or(c.namePatience, time.Minute), c.alone()
 	}
 	return cfg
 }

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -15,21 +14,37 @@ import (
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
-func TestChangedReplicationFactorIsReported(t *testing.T) {
+func TestChangedReplicationFactorIsRefused(t *testing.T) {
 	t.Parallel()
-	c := newThree(t, 1, 1)
-	factor := 5
-	c.change = func(_ int, o *ProcessOptions) { o.Cluster.Seeds, o.Cluster.ReplicationFactor = nil, factor }
-	for _, factor = range []int{5, 0, 3} {
-		c.start(0)
-		n := c.procs[0].node
-		n.checkReplicationFactor()
-		warnings := fmt.Sprint(n.admin.View().Warnings())
-		if strings.Contains(warnings, "node 1 (n1) ignores its replication_factor") != (factor == 3) {
-			t.Errorf("set to %d in a cluster with 5: %s", factor, warnings)
+	c := founded(t, 2)
+	joiner := c.options(1)
+	joiner.Cluster.ReplicationFactor = 5
+	says(t, refused(t, joiner), "replication_factor is 5", "set it to 3")
+	c.kill(0)
+	restarted := c.options(0)
+	restarted.Cluster.ReplicationFactor = 1
+	says(t, refused(t, restarted), "replication_factor is 1", "set it to 3")
+}
+
+// After a disk loss, a member without join addresses would bootstrap a second cluster.
+func TestEveryMemberOfSeveralHasJoinAddresses(t *testing.T) {
+	t.Parallel()
+	c, joins := newThree(t, 2, 2), false
+	c.change = func(i int, o *ProcessOptions) {
+		o.Cluster.Expect, o.Cluster.growsWithoutSeeds = 0, false
+		if i == 0 && !joins {
+			o.Cluster.Seeds = nil
 		}
-		c.kill(0)
 	}
+	c.start(0)
+	says(t, refused(t, c.options(1)), `node "n1" has no join setting`)
+	c.kill(0)
+	joins = true
+	c.start(0, 1)
+	c.await("both are members", func(n *Node) bool { return n.dir.Size() == 2 })
+	c.kill(0)
+	joins = false
+	says(t, refused(t, c.options(0)), "needs join")
 }
 
 func TestRaisedShardCountIsLogged(t *testing.T) {

@@ -91,7 +91,7 @@ func Keys() []Key {
 			value: func(c *Config) Value { return address{&c.Advertise.Gossip, true} }},
 		{Name: keyJoin, Flag: "join", Usage: "gossip `HOST:PORT` of nodes to join; comma-separated or repeated",
 			Doc: "Gossip addresses of seed nodes, which may include this node. One reachable seed is enough. " +
-				"A node with seeds never bootstraps a cluster alone.",
+				"A node with seeds never bootstraps a cluster alone. Required on every node of a cluster with several.",
 			value: func(c *Config) Value { return addresses{&c.Join, new(bool)} }},
 		{Name: keyExpect, Flag: "bootstrap-expect",
 			Usage: "`number` of nodes that bootstrap a new cluster; 0 with --join joins an existing one",
@@ -153,7 +153,7 @@ func Keys() []Key {
 			value: func(c *Config) Value { return flag{&c.Insecure} }},
 		{Name: keyFactor, Flag: "replication-factor",
 			Usage: "`number` of replicas per shard, set at bootstrap: 1, 3 or 5",
-			Doc: "Replicas per shard: 1, 3 or 5. Fixed at bootstrap; granary status warns of another value. " +
+			Doc: "Replicas per shard: 1, 3 or 5. Fixed at bootstrap; a node with another value does not start. " +
 				"A cluster with fewer nodes keeps one replica on each.",
 			value: func(c *Config) Value { return number{&c.ReplicationFactor} }},
 		{Name: keyShards, Flag: "shards",

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"math"
@@ -38,6 +39,11 @@ func startCluster(ctx context.Context, h *host, v variant) (*cluster, error) {
 	if err != nil {
 		return nil, err
 	}
+	if v.nodes == 1 && v.background {
+		if err := c.createStandalone(ctx); err != nil {
+			return nil, err
+		}
+	}
 	for n := range v.nodes {
 		c.addresses = append(c.addresses, loopback(c.ports[3*n]))
 		err = c.startNode(n)
@@ -53,9 +59,20 @@ func startCluster(ctx context.Context, h *host, v variant) (*cluster, error) {
 	return c, nil
 }
 
-func (c *cluster) startNode(n int) error {
+// createStandalone fills the directory of the first node, which can then bootstrap alone although it has --join.
+func (c *cluster) createStandalone(ctx context.Context) error {
+	command := c.commandLine(0, "dev")
+	cmd := c.host.command(ctx, command[0], command[1:]...)
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	err := c.host.await(ctx, func(ctx context.Context) error { return c.ready(ctx, loopback(c.ports[0])) })
+	return errors.Join(err, cmd.Process.Signal(syscall.SIGTERM), cmd.Wait())
+}
+
+func (c *cluster) commandLine(n int, subcommand ...string) []string {
 	v := c.v
-	args := append(c.startCommand(n), "--listen", loopback(c.ports[3*n]), "--data-dir", dataDir(n),
+	args := append(subcommand, "--listen", loopback(c.ports[3*n]), "--data-dir", dataDir(n),
 		"--supervise=false", "--output=json") // no banner in the log
 	if v.profile != "" || v.small {
 		args = append(args, "--profiles")
@@ -66,7 +83,11 @@ func (c *cluster) startNode(n int) error {
 	if v.shards > 0 {
 		args = append(args, fmt.Sprint("--shards=", v.shards))
 	}
-	command := slices.Concat([]string{v.binary.path}, args, v.binary.flags)
+	return slices.Concat([]string{v.binary.path}, args, v.binary.flags)
+}
+
+func (c *cluster) startNode(n int) error {
+	v, command := c.v, c.commandLine(n, c.startCommand(n)...)
 	if v.quota > 0 {
 		group, err := newCgroup(cgroupRoots, v.quota)
 		if err != nil {
@@ -83,12 +104,9 @@ func (c *cluster) startCommand(n int) []string {
 	if c.v.nodes == 1 && !c.v.background { // no other node will join
 		return []string{"dev"}
 	}
-	args := []string{"start", "--insecure", "--node-name", fmt.Sprint("n", n),
+	args := []string{"start", "--insecure", "--node-name", fmt.Sprint("n", n), "--join", loopback(c.ports[2]),
 		"--listen-peer", loopback(c.ports[3*n+1]), "--listen-gossip", loopback(c.ports[3*n+2])}
-	if n > 0 || c.v.nodes > 1 {
-		args = append(args, "--join", loopback(c.ports[2]))
-	}
-	if n < c.v.nodes {
+	if n < c.v.nodes && c.v.nodes > 1 {
 		args = append(args, "--bootstrap-expect", strconv.Itoa(c.v.nodes))
 	}
 	return args

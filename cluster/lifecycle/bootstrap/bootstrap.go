@@ -35,6 +35,8 @@ type Config struct {
 	FS      vfs.FS // nil for the operating system's
 	// Founders is how many empty nodes form a cluster together, or 0 if this one only joins.
 	Founders, ReplicationFactor int
+	// Alone means that the node has no join addresses, and therefore admits no other member.
+	Alone bool
 	// NameTimeout is how long to wait until the member that has this node's name is considered dead.
 	NameTimeout time.Duration
 	// Waiting is called with the reason while the node waits for others.

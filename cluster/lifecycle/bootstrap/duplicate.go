@@ -12,8 +12,8 @@ import (
 	"github.com/granary-dev/granary/persistence/private"
 )
 
-// A first node has no join addresses, so after losing its disk it bootstraps a duplicate of its own cluster. It finds
-// out only when the surviving members contact it.
+// A member that is started without its join addresses after losing its disk bootstraps a duplicate of its cluster. It
+// finds out only when the surviving members contact it.
 const (
 	// redialWindow is how long such a node listens before it writes its first placement table. A member's dial to a dead
 	// host takes 2 s to fail, and the next follows within a second.

@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"time"
 
+	"google.golang.org/grpc/codes"
+
 	"github.com/granary-dev/granary/cluster/lifecycle/versions"
 	"github.com/granary-dev/granary/cluster/network/peer"
 	"github.com/granary-dev/granary/cluster/network/transport"
@@ -124,6 +126,11 @@ func (b *Bootstrapper) Join(ctx context.Context, from transport.Hello, r *peerv1
 	t := b.dir.Placement()
 	if t == nil {
 		return nil, fmt.Errorf("node %q has not joined a cluster yet", b.net.NodeName)
+	}
+	if b.cfg.Alone {
+		return nil, &transport.Refusal{Code: codes.FailedPrecondition, Reason: reasonRefused, Message: fmt.Sprintf(
+			"node %q has no join setting, so a disk loss would make it start a second cluster: restart it with join "+
+				"set to the gossip addresses of all nodes, then start this one again", b.net.NodeName)}
 	}
 	if err := versions.Check(t, r.GetClusterVersion()); err != nil {
 		return nil, err
