@@ -221,6 +221,11 @@ func TestSkippingBadRowsKeepsTheOthers(t *testing.T) {
 	n.wantRows("sums", ` {"sum":20}`)
 	n.awaitMetric(`granary_view_skipped_messages_total{cause="bad",view="sums"} 3\n`)
 	n.awaitMetric(`granary_view_lag_seconds{view="sums"} 0`)
+	for _, m := range n.deadLetters("sums", 3) {
+		if string(m.Data) != "{oops" || !strings.Contains(m.Headers["dead-letter-reason"], "malformed JSON") {
+			t.Errorf("dead letter: %v", m)
+		}
+	}
 
 	// Only --always also covers later rows.
 	malformed.Headers = timedMessage("x", 0, 61).Headers
@@ -270,7 +275,7 @@ func TestSeekReportsRemovedMessages(t *testing.T) {
 	}
 }
 
-func TestFilterFailuresAreCountedOnce(t *testing.T) {
+func TestFilterFailuresAreDeadLetters(t *testing.T) {
 	n := viewNode{startQueues(t, &pb.Subscription{Filter: "data.price * data.qty > 100"})}
 	for range 3 {
 		var messages []*pb.TopicMessage
@@ -286,7 +291,46 @@ func TestFilterFailuresAreCountedOnce(t *testing.T) {
 	n.drain(0)
 	n.stop()
 	n.start()
-	if s := n.status(); s.FilterFailures != 10 || s.LastError != "filter: no such key: qty" {
+	if s := n.status(); s.FilterFailures != 10 || s.DeadLettered != 10 || s.LastError != "filter: no such key: qty" {
 		t.Errorf("status: %v", s)
+	}
+	for _, m := range n.deadLetters("s", 10) {
+		if !strings.HasPrefix(m.Headers["dead-letter-reason"], "filter: no such key") || len(m.Data) == 0 {
+			t.Errorf("dead letter: %v", m)
+		}
+	}
+}
+
+// deadLetters returns those of a subscription or view, and fails unless they have a number.
+func (n viewNode) deadLetters(name string, count uint32) []*pb.Message {
+	n.Helper()
+	n.want("", n.subscribe(&pb.Subscription{Name: name + ".reader", Stream: name + ".dead", Mode: pb.Mode_MODE_SHARED}))
+	messages := orPanic(n.Pull(n.Context(), &pb.PullRequest{Subscription: name + ".reader", MinMessages: count,
+		Wait: durationpb.New(time.Minute)})).Messages
+	if len(messages) != int(count) {
+		n.Fatalf("got the dead letters %v, want %d", messages, count)
+	}
+	return messages
+}
+
+func TestSkippedRowsAreDeadLettersOnce(t *testing.T) {
+	n := startViews(t)
+	n.want("", n.create("sums", perMinute(`SELECT sum(data) AS sum FROM t`, 0)))
+	n.sendEach(0)
+	n.sendEach(60)
+	n.wantRows("sums", ` {"sum":10}`)
+	n.want("", n.send(timedMessage("late", 200, 59), timedMessage("out of range", 200, 1<<31)))
+	n.awaitMessages("sums", 22)
+	n.stop() // the open window makes the view read the skipped rows again
+	n.start()
+	n.sendEach(120)
+	n.await("sums", func(v *sqlv1.View) bool { return v.Progress.Rows == 2 })
+	for _, m := range n.deadLetters("sums", 2) {
+		found := orPanic(sqlv1.NewSQLServiceClient(n.conn).Query(t.Context(),
+			&sqlv1.QueryRequest{Sql: "SELECT key FROM t WHERE " + m.Headers["dead-letter-row"]})).Rows
+		if string(m.Data) != "200" || !strings.HasPrefix(m.Headers["dead-letter-reason"], m.Key+":") ||
+			m.Headers["event-time"] == "" || len(found) != 1 || found[0].Values[0].GetText() != m.Key {
+			t.Errorf("the dead letter %v selects %v", m, found)
+		}
 	}
 }

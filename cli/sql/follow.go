@@ -14,8 +14,8 @@ import (
 )
 
 const windowHelp = `With --window, the statement runs once over each closed event-time window, and may use :window_start
-and :window_end. Otherwise it runs over each batch of new messages, so an aggregate misses all earlier ones. Other
-tables are read as they are at that moment.`
+and :window_end. Otherwise it takes each new row alone, so it cannot aggregate. It can look up states, as they are at
+that moment, but cannot join another stream.`
 
 // continuousFlags turn a statement into a continuous query.
 type continuousFlags struct {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/granary-dev/granary/cli"
 	"github.com/granary-dev/granary/internal/sqlvalue"
+	"github.com/granary-dev/granary/messaging/broker"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 )
 
@@ -98,7 +99,8 @@ func viewCreateCommand(a *cli.App, t *cli.Target) *cobra.Command {
 		Short: "Create a view",
 		Long: `Makes the cluster follow a stream, topic or event table, and publish each row of the statement to the
 topic NAME, exactly once, as a JSON object. A column named key becomes the message's key. Repeating the same command
-succeeds. Try the statement first with "granary sql --follow".
+succeeds. Try the statement first with "granary sql --follow". Rows that no result includes, such as late ones, go to
+the topic NAME.dead.
 
 ` + windowHelp + `
 
@@ -214,6 +216,9 @@ func (v viewStatus) text(skipped string) string {
 	field("messages", cli.Count(v.Messages))
 	field("last message", v.LastMessage)
 	field("skipped", skipped)
+	if v.Late+v.OutOfRange+v.Looped+v.Bad > 0 {
+		field("dead letters", "in topic "+broker.DeadLetterName(v.Name, v.Source))
+	}
 	field("last bad row", v.LastBad)
 	if v.SkipsBadRows {
 		field("bad rows", "always skipped")

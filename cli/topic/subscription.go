@@ -149,9 +149,6 @@ JSON output: ` + subscriptionFields + ".",
 			if err != nil {
 				return err
 			}
-			for _, warning := range r.GetWarnings() {
-				fmt.Fprintln(a.Err, "warning:", cli.Plain(warning))
-			}
 			if r.GetExisted() && cmd.Flags().Changed("from") {
 				fmt.Fprintf(a.Err, "--from does not move an existing subscription; use: granary subscription seek %s --to %q\n",
 					args[0], from)

@@ -64,8 +64,6 @@ type subscriptionStatusView struct {
 	Expired        uint64   `json:"expired"`
 	FilterFailures uint64   `json:"filterFailures,omitempty"`
 	FilterError    string   `json:"filterError,omitempty"`
-	Mismatches     uint64   `json:"mismatches,omitempty"`
-	Mismatch       string   `json:"mismatch,omitempty"`
 	Consumers      []string `json:"consumers,omitempty"`
 	LastError      string   `json:"lastError,omitempty"`
 	Paused         string   `json:"paused,omitempty"`
@@ -87,17 +85,16 @@ func subscriptionListCommand(a *cli.App, t *cli.Target) *cobra.Command {
 		Long: `Lists subscriptions by name. LAG counts unacknowledged messages; a trailing + marks a lower bound.
 DEAD counts those that were moved to the dead-letter topic.
 EXPIRED counts those that a maximum age removed before they were acknowledged.
-FILTER ERRORS counts those that were skipped because the filter failed on them.
-MISMATCHES counts those that a kind got as an empty event, or without a value that did not fit its field.
+FILTER ERRORS counts those on which the filter failed. They go to the dead-letter topic, by default NAME.dead.
 
 JSON output, one object per line: ` + subscriptionFields + `,
 lag, lagTruncated, oldest, leased, acked, deadLettered, expired, consumers, lastError, paused, gaps,
-stalled (shard, reason), filterFailures, filterError, mismatches, mismatch.`,
+stalled (shard, reason), filterFailures, filterError.`,
 		Example: "  granary subscription ls --stream orders",
 		Args:    cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			table := a.NewTable("NAME", "STREAM", "MODE", ">LAG", ">OLDEST", ">LEASED", ">ACKED", ">DEAD",
-				">?EXPIRED", ">?FILTER ERRORS", ">?MISMATCHES", "?LAST ERROR", "?PUSH")
+				">?EXPIRED", ">?FILTER ERRORS", "?LAST ERROR", "?PUSH")
 			r, err := messagingv1.NewSubscriptionServiceClient(t.For(cmd)).ListSubscriptions(cmd.Context(), &req)
 			if err != nil {
 				return err
@@ -145,15 +142,11 @@ func (v subscriptionStatusView) figures() []cli.Figure {
 	if v.Features {
 		stream += ", with features"
 	}
-	var mismatches string
-	if v.Mismatches > 0 {
-		mismatches = cli.Count(v.Mismatches)
-	}
 	all := []cli.Figure{{"name", v.Name}, {"stream", stream}, {"mode", v.Mode}, {"filter", cli.Plain(v.Filter)},
 		{"lease", v.Lease}, {"dead-letter topic", v.DeadLetterTopic}, delivery, {"max silence", v.MaxSilence},
 		{"active consumers", cli.Plain(strings.Join(v.Consumers, ", "))}, {"lag", v.lagText()},
 		{"leased", cli.Count(v.Leased)}, {"acked", cli.Count(v.Acked)}, {"dead", cli.Count(v.DeadLettered)},
-		{"expired", cli.Count(v.Expired)}, {"mismatches", mismatches}, {"last error", cli.Plain(v.errorText())}}
+		{"expired", cli.Count(v.Expired)}, {"last error", cli.Plain(v.errorText())}}
 	return slices.DeleteFunc(all, func(f cli.Figure) bool { return f[1] == "" })
 }
 
@@ -162,7 +155,7 @@ func viewOfStatus(s *messagingv1.SubscriptionStatus) subscriptionStatusView {
 		Lag: s.GetLag(), LagTruncated: s.GetLagTruncated(), Oldest: cli.JSONTime(s.GetOldestTime()), Leased: s.GetLeased(),
 		Acked: s.GetAcked(), DeadLettered: s.GetDeadLettered(), Consumers: s.GetConsumers(), LastError: s.GetLastError(),
 		Paused: s.GetPaused(), Expired: s.GetExpired(), FilterFailures: s.GetFilterFailures(),
-		FilterError: s.GetFilterError(), Gaps: s.GetGaps(), Mismatches: s.GetMismatches(), Mismatch: s.GetMismatch()}
+		FilterError: s.GetFilterError(), Gaps: s.GetGaps()}
 	for _, shard := range s.GetStalled() {
 		v.Stalled = append(v.Stalled, stalledShardView{shard.GetShard(), shard.GetReason()})
 	}
@@ -203,6 +196,6 @@ func printSubscription(a *cli.App, t *cli.Table, s *messagingv1.SubscriptionStat
 		oldest = max(time.Since(s.GetOldestTime().AsTime()), 0).Round(time.Second).String()
 	}
 	return t.Row(v.Name, v.Stream, v.Mode, v.lagText(), oldest, cli.Count(v.Leased), cli.Count(v.Acked),
-		cli.Count(v.DeadLettered), cli.Count(v.Expired), cli.CountOrDash(v.FilterFailures), cli.CountOrDash(v.Mismatches),
+		cli.Count(v.DeadLettered), cli.Count(v.Expired), cli.CountOrDash(v.FilterFailures),
 		cli.Clip(cli.Dash(v.errorText()), 40), cli.Dash(v.Push))
 }

@@ -40,8 +40,6 @@ type Apps interface {
 	CheckEvent(ctx context.Context, app, event string) error
 	// EventAt returns a type of event as a version declares it, or nil if the app does not exist.
 	EventAt(ctx context.Context, app, event string, version uint32) (*plan.Event, error)
-	// DecidedEvents returns the types of events that an app decides on.
-	DecidedEvents(ctx context.Context, app string) ([]*plan.Event, error)
 	// Redact returns what a dead letter may keep of an event, and whether the app restricts that.
 	Redact(ctx context.Context, app, event, json string) (kept string, restricted bool, _ error)
 }

@@ -57,9 +57,8 @@ func (m members) addNames(fields protoreflect.FieldDescriptors) {
 	}
 }
 
-// fill adds a member for each field of an event that has none, from the first source that does. It leaves out the
-// values that do not fit their fields, and names one of those fields.
-func (m members) fill(typ *grains.EventType, sources ...members) (unfit protoreflect.Name) {
+// fill adds a member for each field of an event that has none, from the first source that does.
+func (m members) fill(typ *grains.EventType, sources ...members) error {
 	fields := typ.Descriptor().Fields()
 	for i := range fields.Len() {
 		f := fields.Get(i)
@@ -70,12 +69,11 @@ func (m members) fill(typ *grains.EventType, sources ...members) (unfit protoref
 		}
 		value, ok = valueFor(typ, f, value)
 		if !ok || f.ContainingOneof() != nil && m.matchesAny(f.ContainingOneof().Fields()) {
-			unfit = f.Name()
-			continue
+			return fmt.Errorf("the message's value does not fit the field %s", f.Name())
 		}
 		m[f.JSONName()] = value
 	}
-	return unfit
+	return nil
 }
 
 func firstOf(sources []members, f protoreflect.FieldDescriptor) (json.RawMessage, bool) {
@@ -100,46 +98,43 @@ func valueFor(typ *grains.EventType, f protoreflect.FieldDescriptor, value json.
 	return value, options.Unmarshal(fmt.Appendf(nil, "{%q:%s}", f.Name(), value), typ.New()) == nil
 }
 
-// payloadAs converts JSON, or a message of another type by its field names. A mismatch is no error, because a kind may
-// need only a signal. It quotes no value, because the subscription keeps it.
-func payloadAs(typ *grains.EventType, d delivery, ignoreUnknown bool) (payload []byte, mismatch string, _ error) {
+// payloadAs converts JSON, or a message of another type by its field names. A message must have one of the event's
+// fields, unless either has none.
+func payloadAs(typ *grains.EventType, d delivery, ignoreUnknown bool) ([]byte, error) {
 	if slices.Contains(typ.Names(), d.Type) {
-		return d.Data, "", nil
+		return d.Data, nil
 	}
 	fields, offered := typ.Descriptor().Fields(), members{}
-	text, unfit, err := eventJSON(typ, d, offered)
+	text, err := eventJSON(typ, d, offered)
 	if err != nil {
-		return nil, "", err
+		return nil, err
 	}
 	event := typ.New()
 	options := protojson.UnmarshalOptions{DiscardUnknown: ignoreUnknown || d.Type != "", RecursionLimit: intake.MaxNesting}
 	if err := options.Unmarshal(text, event); err != nil {
-		return nil, "", err
+		return nil, err
 	}
-	payload, err = typ.Append(nil, event)
-	switch {
-	case unfit != "":
-		return payload, fmt.Sprintf("the field %s was left empty, because the message's value does not fit it", unfit), err
-	case len(payload) > 0 || fields.Len() == 0:
-		return payload, "", err
+	payload, err := typ.Append(nil, event)
+	if err != nil || len(payload) > 0 || fields.Len() == 0 {
+		return payload, err
 	}
 	maps.Copy(offered, parseMembers(text))
 	if len(offered) > 0 && !offered.matchesAny(fields) {
-		mismatch = "the event was empty, because the message has none of the fields " + fieldNames(fields)
+		return nil, fmt.Errorf("the message has none of the fields %s", fieldNames(fields))
 	}
-	return payload, mismatch, err
+	return payload, nil
 }
 
-// eventJSON returns the JSON from which a message fills an event, and any field that [members.fill] has left out.
-// It adds to offered the members that this JSON lacks if they are zero or null.
-func eventJSON(typ *grains.EventType, d delivery, offered members) (text []byte, unfit protoreflect.Name, _ error) {
+// eventJSON returns the JSON from which a message fills an event. It adds to offered the members that this JSON lacks
+// if they are zero or null.
+func eventJSON(typ *grains.EventType, d delivery, offered members) ([]byte, error) {
 	text, err := jsonPayload(d.Message)
 	if err != nil || d.Type == "" {
-		return text, "", err
+		return text, err
 	}
 	payload, err := typedPayload(d.Message)
 	if err != nil {
-		return nil, "", err
+		return nil, err
 	}
 	object, sources := members{}, []members(nil)
 	switch payload := payload.(type) {
@@ -149,14 +144,15 @@ func eventJSON(typ *grains.EventType, d delivery, offered members) (text []byte,
 		sources = []members{parseMembers([]byte(payload.Json)), parseMembers(text)}
 	default:
 		offered.addNames(payload.ProtoReflect().Descriptor().Fields())
-		return text, "", nil
+		return text, nil
 	}
 	for _, source := range sources {
 		maps.Copy(offered, source)
 	}
-	unfit = object.fill(typ, sources...)
-	text, err = json.Marshal(object)
-	return text, unfit, err
+	if err := object.fill(typ, sources...); err != nil {
+		return nil, err
+	}
+	return json.Marshal(object)
 }
 
 // decidedMembers returns what a decision offers besides the fields of its message, in order of precedence. What the app

@@ -15,7 +15,7 @@ import (
 )
 
 // convertTo returns what becomes of a message, or of the text of a topic message, for a kind that takes an E.
-func convertTo[E proto.Message](t *testing.T, from any) (_ proto.Message, mismatch string) {
+func convertTo[E proto.Message](t *testing.T, from any) (proto.Message, error) {
 	kind := grains.Kind[grains.NoState]{Name: "sink", Version: 1, Handlers: grains.Handlers[grains.NoState]{
 		grains.On(func(*grains.Turn, grains.NoState, E) error { return nil }),
 	}}.MustDefine()
@@ -25,15 +25,15 @@ func convertTo[E proto.Message](t *testing.T, from any) (_ proto.Message, mismat
 		m.Data, _ = proto.Marshal(typed)
 	}
 	typ := kind.Events()[0]
-	payload, mismatch, err := payloadAs(typ, delivery{Message: m}, true)
+	payload, err := payloadAs(typ, delivery{Message: m}, true)
 	if err != nil {
-		t.Fatal(err)
+		return nil, err
 	}
 	event := typ.New()
 	if bad := proto.Unmarshal(payload, event); bad != nil {
 		t.Fatal(bad)
 	}
-	return event, mismatch
+	return event, nil
 }
 
 func decidedOn(json string) *appv1.Decided {
@@ -50,13 +50,14 @@ func TestConversionByFieldNames(t *testing.T) {
 	const none = "none of the fields amount, padding"
 	measured := convertTo[*probev1.Measured]
 	for name, c := range map[string]struct {
-		convert func(*testing.T, any) (proto.Message, string)
+		convert func(*testing.T, any) (proto.Message, error)
 		from    any
-		want    any // an event, or a part of the mismatch of an empty one
+		want    any // an event, or a part of the error
 	}{
 		"member of the event": {measured, decidedOn(`{"amount":70}`), &probev1.Measured{Amount: 70}},
 		"zero in the event":   {measured, decidedOn(`{"amount":0}`), &probev1.Measured{}},
-		"wrong type":          {measured, decidedOn(`{"amount":"much"}`), "the field amount was left empty"},
+		"wrong type":          {measured, decidedOn(`{"amount":"much"}`), "does not fit the field amount"},
+		"one of two fits":     {convertTo[*probev1.Append], decidedOn(`{"amount":0.5,"value":7}`), "the field amount"},
 		"null in the event":   {measured, decidedOn(`{"amount":null}`), &probev1.Measured{}},
 		"other event":         {measured, decidedOn(`{"cents":70}`), none},
 		"outcome is the app's": {convertTo[*appv1.Decision], decidedOn(`{"outcome":"approve","rule":"x","points":3}`),
@@ -79,17 +80,10 @@ func TestConversionByFieldNames(t *testing.T) {
 		"empty JSON":          {measured, `{}`, &probev1.Measured{}},
 		"event without field": {convertTo[*emptypb.Empty], decidedOn(`{"cents":70}`), &emptypb.Empty{}},
 	} {
-		got, mismatch := c.convert(t, c.from)
-		if want, ok := c.want.(proto.Message); ok && (mismatch != "" || !proto.Equal(got, want)) ||
-			!ok && (proto.Size(got) > 0 || !strings.Contains(mismatch, c.want.(string))) {
-			t.Errorf("%s: got %v, %v; want %v", name, got, mismatch, c.want)
+		got, err := c.convert(t, c.from)
+		if want, ok := c.want.(proto.Message); ok && (err != nil || !proto.Equal(got, want)) ||
+			!ok && !strings.Contains(fmt.Sprint(err), c.want.(string)) {
+			t.Errorf("%s: got %v, %v; want %v", name, got, err, c.want)
 		}
-	}
-}
-
-func TestAValueThatDoesNotFitSparesTheOtherFields(t *testing.T) {
-	got, mismatch := convertTo[*probev1.Append](t, decidedOn(`{"amount":0.5,"value":7}`))
-	if !proto.Equal(got, &probev1.Append{Value: 7}) || !strings.Contains(mismatch, "amount") {
-		t.Errorf("got %v, %q", got, mismatch)
 	}
 }

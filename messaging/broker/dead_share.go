@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -123,8 +124,12 @@ func deadLetterProblem(s *pb.Subscription, recent settledCount) problem.Problem 
 		cause = "they are no valid events of the kind " + s.GetKind().Kind
 		remedy = "correct the producer, or the subscription's --type and --key"
 	}
+	if s.Filter != "" {
+		cause, remedy = cause+" or the filter fails on them", remedy+", and test optional fields with has() in the filter"
+	}
+	topic := cmp.Or(s.DeadLetterTopic, DeadLetterName(s.Name, s.Stream))
 	return problem.Problem{Condition: deadLettering, Subject: s.Name,
 		Message: fmt.Sprintf("subscription %s moved %d%% of its recent messages to the dead-letter topic, because %s",
 			s.Name, 100*recent.dead/recent.messages, cause),
-		Remedy: fmt.Sprintf("%s; each message in %s has the header dead-letter-reason", remedy, s.DeadLetterTopic)}
+		Remedy: fmt.Sprintf("%s; each message in %s has the header dead-letter-reason", remedy, topic)}
 }

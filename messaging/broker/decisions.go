@@ -15,6 +15,7 @@ import (
 	"github.com/granary-dev/granary/grains/app"
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/grains/app/wire"
+	"github.com/granary-dev/granary/grains/compute/rule"
 	"github.com/granary-dev/granary/internal/entry"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
@@ -56,11 +57,13 @@ type declaration struct {
 	applied    int64
 }
 
-// newDecisionReader returns nil for a subscription that takes its messages as they are.
+// newDecisionReader returns nil for a subscription that takes its messages as they are, and for a broker that only
+// counts them for retention.
 func newDecisionReader(apps Apps, s *pb.Subscription) *decisionReader {
 	stream, _ := SplitStream(s.Stream)
 	features := s.Features && DecidingApp(s) != ""
-	if !features && (stream != app.DecisionStream || s.GetKind().GetKind() == "") {
+	readsFields := stream == app.DecisionStream && (s.Filter != "" || s.GetKind().GetKind() != "")
+	if apps == nil || !features && !readsFields {
 		return nil
 	}
 	return &decisionReader{apps: apps, features: features, declared: map[declaration]*plan.Event{}}
@@ -114,6 +117,22 @@ func featuresOf(d *appv1.Decision) map[string]any {
 		features[d.Features[i]] = plan.FromProto(values[i])
 	}
 	return features
+}
+
+// fieldVariables returns the members of a decided event. Its declared fields have the values that the rules saw,
+// however the sender wrote them. declared may be nil.
+func fieldVariables(text string, declared *plan.Event) any {
+	parsed := rule.ParseJSON([]byte(text))
+	members, ok := parsed.(map[string]any)
+	if !ok || declared == nil {
+		return parsed
+	}
+	for i, value := range declared.Read(text) {
+		if value != nil {
+			members[declared.Fields[i].Name] = value
+		}
+	}
+	return members
 }
 
 // featureVariables also nests ENTITY.FEATURE, so that a filter can spell it as a rule does.

@@ -65,6 +65,7 @@ func (p *pull) sift(ctx context.Context, leased *batch, spans []*brokerv1.Span, 
 	leased.deliveries = all[:0]
 	var removed []uint64
 	var dead []forward
+	topic := leased.config.DeadLetters
 	for _, span := range spans {
 		for i, d := range all[:len(span.Sizes)] {
 			if d.Message == nil {
@@ -72,7 +73,8 @@ func (p *pull) sift(ctx context.Context, leased *batch, spans []*brokerv1.Span, 
 				continue
 			}
 			d.AckId, d.Attempt = span.First+uint64(i), span.Failures+1
-			if span.Dead == "" {
+			reason := cmp.Or(span.Dead, p.filterFailure(d))
+			if reason == "" {
 				leased.deliveries = append(leased.deliveries, d)
 				continue
 			}
@@ -80,7 +82,13 @@ func (p *pull) sift(ctx context.Context, leased *batch, spans []*brokerv1.Span, 
 			if err != nil {
 				return err
 			}
-			dead = append(dead, leased.deadLetter(d, span.Failures, span.Dead))
+			if topic == nil {
+				topic, err = p.deadLetterTopic(ctx, leased.config.Settings.Name, leased.config.Settings.Stream)
+			}
+			if err != nil {
+				return err
+			}
+			dead = append(dead, leased.deadLetterTo(topic, d, span.Failures, reason))
 		}
 		all = all[len(span.Sizes):]
 	}

@@ -90,7 +90,7 @@ func (b *Broker) skipSome(
 // unread counts the messages of a record at p that are after a cursor and match the filter.
 func (r *reader) unread(c *brokerv1.Cursor, p *brokerv1.Point, found *record) (n int) {
 	for _, m := range found.Items {
-		if m != nil && !queue.Before(p, cmp.Or(c.Parked[r.keyHash(m)], c.Point)) && r.matches(m) {
+		if m != nil && !queue.Before(p, cmp.Or(c.Parked[r.keyHash(m)], c.Point)) && r.matches(delivery{m, found.origin}) {
 			n++
 		}
 		p.Item++

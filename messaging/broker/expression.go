@@ -7,7 +7,6 @@ import (
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/grains/compute/rule"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
-	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
 
 var language = rule.NewUntyped(
@@ -32,13 +31,13 @@ func compile(field, expression string, want *cel.Type) (cel.Program, error) {
 	return program, nil
 }
 
-func evaluate[T any](program cel.Program, m *pb.Message) (T, error) {
-	return rule.EvaluateUntyped[T](program, &variables{message: m})
+func evaluate[T any](program cel.Program, d delivery) (T, error) {
+	return rule.EvaluateUntyped[T](program, &variables{message: d})
 }
 
 // variables decodes the payload only if the expression uses it.
 type variables struct {
-	message *pb.Message
+	message delivery
 	decoded bool
 	data    any
 }
@@ -67,18 +66,18 @@ func (v *variables) ResolveName(name string) (any, bool) {
 }
 
 // dataOf returns nil for a payload that cannot be decoded.
-func dataOf(m *pb.Message) any {
+func dataOf(m delivery) any {
 	if m.Type == "" {
 		return rule.ParseJSON(m.Data)
 	}
-	payload, err := typedPayload(m)
+	payload, err := typedPayload(m.Message)
 	if err != nil {
 		return nil
 	}
 	data := fieldsOf(payload.ProtoReflect())
 	switch payload := payload.(type) {
 	case *appv1.Decided:
-		data["fields"] = rule.ParseJSON([]byte(payload.Json))
+		data["fields"] = fieldVariables(payload.Json, m.declared)
 		if payload.Features != nil {
 			data["features"] = featureVariables(payload.Decision)
 		}

@@ -42,7 +42,7 @@ func TestArithmeticMixesNumbers(t *testing.T) {
 		if err != nil {
 			t.Fatal(expression, err)
 		}
-		got, err := evaluate[string](program, m)
+		got, err := evaluate[string](program, delivery{Message: m})
 		if err != nil {
 			got = err.Error()
 		}

@@ -71,7 +71,7 @@ func (f *appFeed) previewPage(ctx context.Context, p *shardPreview, w *walk) err
 	w.source, w.notBefore, w.selects = f.source, f.state.NotBefore, f.state.owned(w.shard)
 	w.visit = func(at *brokerv1.Point, r *record) bool {
 		for _, m := range r.Items {
-			if m != nil && r.time >= f.before && f.matches(m) {
+			if m != nil && r.time >= f.before && f.matches(delivery{m, r.origin}) {
 				page = append(page, &buffered{appMessage: appMessage{delivery: delivery{m, r.origin}},
 					at: messageAddress{address: addressOf(w.shard, at)}})
 				bytes += len(m.Data)

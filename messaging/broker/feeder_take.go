@@ -10,6 +10,7 @@ import (
 
 	"github.com/granary-dev/granary/grains/system/queue"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
+	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
 
 // checkpointInterval is how often an idle feed may journal its position.
@@ -42,9 +43,6 @@ func (b *buffer) take(ctx context.Context, scans int, chosen []*buffered) error 
 			ids, all = append(ids, id), append(all, m.delivery)
 			spans = append(spans,
 				&brokerv1.Span{First: id, Sizes: span.Sizes[i : i+1], Failures: span.Failures, Dead: span.Dead})
-			if m.Message != nil && span.Dead == "" {
-				m.leased = leased
-			}
 		}
 	}
 	// A window that has filled up lacks some of the chosen messages, and the others must not overtake them.
@@ -63,7 +61,17 @@ func (b *buffer) take(ctx context.Context, scans int, chosen []*buffered) error 
 	}
 	b.scans, b.journaled = slices.Delete(b.scans, 0, scans), b.journaled+scans
 	leased.lease = result.Id
-	return b.sift(ctx, leased, spans, all)
+	err = b.sift(ctx, leased, spans, all)
+	deliverable := make(map[*pb.Message]bool, len(leased.deliveries))
+	for _, d := range leased.deliveries {
+		deliverable[d.Message] = true
+	}
+	for _, m := range chosen {
+		if deliverable[m.Message] {
+			m.leased = leased
+		}
+	}
+	return err
 }
 
 // checkpoint journals the scans that no run will, such as those past filtered or expired messages.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"strings"
 	"time"
 
@@ -22,12 +21,8 @@ import (
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
-const (
-	// feedBatch limits the batches of a kind. It is small because each message is a turn over the whole window.
-	feedBatch = 256
-	// deadLetterHops leaves room for the send to the topic within the limit of 64 hops.
-	deadLetterHops = 63
-)
+// feedBatch limits the batches of a kind. It is small because each message is a turn over the whole window.
+const feedBatch = 256
 
 // forward is a message on its way to a grain.
 type forward struct {
@@ -47,20 +42,6 @@ func (b *Broker) forward(ctx context.Context, leased *batch, forwards []forward)
 	}
 	_, err = b.commit(ctx, events, false)
 	return err
-}
-
-func (r *reader) deadLetter(d delivery, attempts uint32, reason string) forward {
-	headers := map[string]string{}
-	maps.Copy(headers, d.Headers)
-	headers["dead-letter-id"], headers["dead-letter-subscription"] = d.Id, r.config.Settings.Name
-	headers["dead-letter-attempts"], headers["dead-letter-reason"] = fmt.Sprint(attempts), reason
-	letter := newRecord{grain: topicGrain(r.config.DeadLetters, partitionOf(r.config.DeadLetters, d.Key))}
-	letter.add(&pb.Message{
-		Key: d.Key, Data: d.Data, Headers: headers, Type: d.Type, Grain: d.Grain, Tombstone: d.Tombstone,
-	})
-	return forward{&brokerv1.Forward{
-		AckId: d.AckId, Envelope: letter.envelope(), DeadLetter: true, RelayedHops: min(d.hops, deadLetterHops),
-	}, d.eventTime}
 }
 
 func (b *Broker) checkSink(ctx context.Context, s *pb.Subscription) error {
@@ -134,11 +115,11 @@ func (b *Broker) convert(r *reader, kind *grains.Definition, d delivery) (f forw
 		return f, fmt.Errorf("kind %q has no event type %q", kind.Name, name)
 	}
 	if r.key != nil {
-		if key, err = evaluate[string](r.key, d.Message); err != nil {
+		if key, err = evaluate[string](r.key, d); err != nil {
 			return f, fmt.Errorf("key expression: %w", err)
 		}
 	}
-	payload, mismatch, err := payloadAs(typ, d, kind.IgnoreUnknownJSON)
+	payload, err := payloadAs(typ, d, kind.IgnoreUnknownJSON)
 	if err != nil {
 		return f, fmt.Errorf("the payload is not a %s: %w", typ.Name, err)
 	}
@@ -161,9 +142,5 @@ func (b *Broker) convert(r *reader, kind *grains.Definition, d delivery) (f forw
 		return f, group.Refused[0].Refusal
 	}
 	envelope := &brokerv1.Envelope{Grain: event.Grain, Type: typ.Name, Payload: payload}
-	f = forward{&brokerv1.Forward{AckId: d.AckId, Envelope: envelope, RelayedHops: d.hops}, d.eventTime}
-	if mismatch != "" {
-		f.Mismatch = answer.Text(mismatch, maxReasonBytes)
-	}
-	return f, nil
+	return forward{&brokerv1.Forward{AckId: d.AckId, Envelope: envelope, RelayedHops: d.hops}, d.eventTime}, nil
 }

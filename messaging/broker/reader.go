@@ -28,6 +28,8 @@ type reader struct {
 	config      *brokerv1.Config
 	source      Source
 	filter, key cel.Program // may be nil
+	// keepsFailures is false until an upgrade from a release that skips the filter's failures has finished.
+	keepsFailures func() bool
 	// turn holds a token while no pull scans. Concurrent scans would be correct, but find the same messages.
 	turn chan struct{}
 	// rotation spreads scans over the shards.
@@ -56,7 +58,7 @@ func (b *Broker) readerOf(c *brokerv1.Config) (*reader, error) {
 		if err != nil {
 			return nil, err
 		}
-		r.source.decisions = newDecisionReader(b.Apps, c.Settings)
+		r.source.decisions, r.keepsFailures = newDecisionReader(b.Apps, c.Settings), b.keepsFilterFailures
 		if len(b.readers) >= maxReaders { // most belong to deleted subscriptions
 			clear(b.readers)
 		}
@@ -77,15 +79,6 @@ func (r *reader) keyHash(m *pb.Message) uint32 {
 		hash += 31 * xxhash.Sum64String(m.Grain)
 	}
 	return max(1, uint32(hash>>32))
-}
-
-// matches treats a failed filter, such as one on a missing field, as false.
-func (r *reader) matches(m *pb.Message) bool {
-	if r.filter == nil {
-		return true
-	}
-	matches, _ := evaluate[bool](r.filter, m)
-	return matches
 }
 
 // walk reads part of a shard's journal.

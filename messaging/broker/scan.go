@@ -136,7 +136,8 @@ func (s *scanner) collect(scan *brokerv1.Scan, p *brokerv1.Point, r *record, wan
 			continue
 		}
 		key := s.keyHash(m)
-		if p.Item = uint32(i); !s.passes(scan, p, m, wants(p, key)) {
+		p.Item = uint32(i)
+		if !s.passes(scan, p, delivery{m, r.origin}, wants(p, key)) {
 			span, s.progress = nil, true
 			continue
 		}

@@ -72,10 +72,6 @@ func (b *Broker) statusWith(
 	if s.LastError == "" && s.FilterError != "" {
 		status.LastError = "filter: " + s.FilterError
 	}
-	status.Mismatches, status.Mismatch = s.Mismatches, s.Mismatch
-	if status.LastError == "" && s.Mismatch != "" {
-		status.LastError = "mismatch: " + s.Mismatch
-	}
 	if AppOf(s.Config.Settings) != "" {
 		if err := b.checkSink(ctx, s.Config.Settings); err != nil {
 			status.LastError = answer.Text(err.Error(), maxReasonBytes)

@@ -107,7 +107,7 @@ func (b *Broker) CreateSubscription(
 	result, err := b.call(ctx, registryGrain, event)
 	return &pb.CreateSubscriptionResponse{Subscription: s, Existed: result.GetExisted(),
 		Restricted: len(s.AllowedConsumers) > 0, Paused: req.Paused && !result.GetExisted(), Features: s.Features,
-		MaxSilenceApplies: s.MaxSilence != nil, Warnings: b.sinkWarnings(ctx, s)}, err
+		MaxSilenceApplies: s.MaxSilence != nil}, err
 }
 
 // ResolveStart returns the cursors of a starting point.

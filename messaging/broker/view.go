@@ -54,12 +54,8 @@ func (b *Broker) CreateView(ctx context.Context, d *viewv1.Definition) (*sqlv1.C
 	if err := cmp.Or(err, b.checkTopicName(ctx, "view", d.Name)); err != nil {
 		return nil, err
 	}
-	res := &sqlv1.CreateViewResponse{TopicExisted: true}
-	if d.Output, err = b.Topic(ctx, d.Name); err != nil && answer.Of(err).Reason == queue.UnknownTopic {
-		var created *pb.CreateTopicResponse
-		created, err = b.CreateTopic(ctx, &pb.CreateTopicRequest{Topic: &pb.Topic{Name: d.Name}})
-		d.Output, res.TopicExisted = created.GetTopic(), created.GetExisted()
-	}
+	res := &sqlv1.CreateViewResponse{}
+	d.Output, res.TopicExisted, err = b.ensureTopic(ctx, d.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -107,31 +103,54 @@ func CheckResult(topic *pb.Topic, m *pb.TopicMessage) error {
 	return nil
 }
 
-// CommitView stores a checkpoint and publishes messages that passed [CheckResult], or does neither. It continues from
-// the state's version, which it advances. Hops is the most of any record that the messages came from.
-func (b *Broker) CommitView(ctx context.Context, d *viewv1.Definition, s *viewv1.State,
-	next *viewv1.Checkpoint, messages []*pb.TopicMessage, hops uint64,
-) error {
+// ViewOutput is what a view publishes with a checkpoint.
+type ViewOutput struct {
+	// Rows have passed [CheckResult]. Skipped is for the view's dead-letter topic.
+	Rows, Skipped []*pb.TopicMessage
+	// Hops is the most of any record that the rows came from.
+	Hops uint64
+}
+
+func (b *Broker) envelopesOf(ctx context.Context, d *viewv1.Definition, out ViewOutput) ([]*brokerv1.Envelope, error) {
 	if err := b.CheckTopic(ctx, d.Output); err != nil {
-		return err
+		return nil, err
 	}
-	var rest []*brokerv1.Envelope
-	for _, r := range pack(d.Output, &pb.PublishRequest{Messages: messages}) {
-		rest = append(rest, r.envelope())
+	records := pack(d.Output, &pb.PublishRequest{Messages: out.Rows})
+	if len(out.Skipped) > 0 {
+		topic, err := b.deadLetterTopic(ctx, d.Name, d.Input.GetName())
+		if err != nil {
+			return nil, err
+		}
+		records = append(records, pack(topic, &pb.PublishRequest{Messages: out.Skipped})...)
+	}
+	var envelopes []*brokerv1.Envelope
+	for _, r := range records {
+		envelopes = append(envelopes, r.envelope())
+	}
+	return envelopes, nil
+}
+
+// CommitView stores a checkpoint and publishes its output, or does neither. It continues from the state's version,
+// which it advances.
+func (b *Broker) CommitView(ctx context.Context, d *viewv1.Definition, s *viewv1.State, next *viewv1.Checkpoint,
+	out ViewOutput) error {
+	rest, err := b.envelopesOf(ctx, d, out)
+	if err != nil {
+		return err
 	}
 	for continues := false; ; continues = true {
 		stage := &viewv1.Stage{Version: s.Version, Continues: continues}
 		var event proto.Message = stage
 		if stage.Envelopes, rest = queue.NextPart(rest); len(rest) == 0 {
-			event = &viewv1.Commit{Stage: stage, Checkpoint: proto.CloneOf(next), RelayedHops: hops}
+			event = &viewv1.Commit{Stage: stage, Checkpoint: proto.CloneOf(next), RelayedHops: out.Hops}
 		}
 		result, err := b.call(ctx, queue.ViewGrain(d), event)
 		if err != nil {
 			return err
 		}
 		if s.Version++; len(rest) == 0 {
-			s.Checkpoint, s.Hops, s.Error = next, hops, ""
-			return b.DrainView(ctx, d, hops, result.Id)
+			s.Checkpoint, s.Hops, s.Error = next, out.Hops, ""
+			return b.DrainView(ctx, d, out.Hops, result.Id)
 		}
 	}
 }

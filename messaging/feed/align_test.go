@@ -364,7 +364,7 @@ func TestFailedAndFilteredMessagesAreCounted(t *testing.T) {
 	r.run(nil)
 	testkit.SucceedsSoon(t, func() error {
 		s := must(r.broker.GetSubscription(t.Context(), &pb.GetSubscriptionRequest{Subscription: "t"})).Status
-		if s.Acked != 1 || s.DeadLettered != 1 || s.FilterFailures != 1 || s.Lag != 0 {
+		if s.Acked != 1 || s.DeadLettered != 2 || s.FilterFailures != 1 || s.Lag != 0 {
 			return fmt.Errorf("got %v", s)
 		}
 		return nil

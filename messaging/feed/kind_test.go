@@ -55,9 +55,7 @@ func toEcho(stream string) *pb.Subscription {
 func TestDecisionsFillTheFieldsOfAKind(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, decidingShop, node.ProcessOptions{})
-	if warnings := must(f.create(toEcho("app.decisions/shop"))).Warnings; len(warnings) > 0 {
-		t.Errorf("got the warnings %q", warnings)
-	}
+	must(f.create(toEcho("app.decisions/shop")))
 	f.decide("1", 70)
 	f.decide("2", 1<<60+1)
 	must(f.create(&pb.Subscription{Name: "out", Stream: "echo.out"}))
@@ -70,28 +68,37 @@ func TestDecisionsFillTheFieldsOfAKind(t *testing.T) {
 	if !slices.Equal(amounts, []int64{70, 1<<60 + 1}) {
 		t.Errorf("got the amounts %v", amounts)
 	}
-	if s := f.status(); s.Mismatches != 0 {
-		t.Errorf("got the status %v", s)
-	}
 }
 
-// Release 0.7.0 delivered these messages as empty events, which a kind may use as signals.
-func TestDecisionsThatDoNotFitAKindAreDeliveredAndCounted(t *testing.T) {
+func TestDecisionsThatDoNotFitAKindAreDeadLetters(t *testing.T) {
 	t.Parallel()
 	for want, source := range map[string]string{
 		"none of the fields": strings.ReplaceAll(decidingShop, "amount", "total"),
 		"the field value":    strings.Replace(decidingShop, "amount:", "value: {type: string, from: user}, amount:", 1),
 	} {
 		f := newFixture(t, source, node.ProcessOptions{})
-		if warnings := must(f.create(toEcho("app.decisions/shop"))).Warnings; !strings.Contains(fmt.Sprint(warnings), want) {
-			t.Errorf("got the warnings %q, want %q", warnings, want)
-		}
+		must(f.create(toEcho("app.decisions/shop")))
 		f.decide("1", 70)
-		f.await(1, 0)
-		if s := f.status(); s.Mismatches != 1 || !strings.Contains(s.LastError, want) {
-			t.Errorf("got the status %v, want a mismatch with %q", s, want)
+		f.await(0, 1)
+		must(f.create(&pb.Subscription{Name: "dead", Stream: "s.dead"}))
+		if reason := f.pull("dead", 1, false)[0].Headers["dead-letter-reason"]; !strings.Contains(reason, want) {
+			t.Errorf("got the reason %q, want %q", reason, want)
 		}
 	}
+}
+
+func TestFiltersSeeTheDeclaredFieldsOfADecision(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, decidingShop, node.ProcessOptions{})
+	must(f.create(&pb.Subscription{Name: "s", Stream: "app.decisions/shop",
+		Filter: `data.fields.amount > 500 && data.fields.id != "3" && data.fields.note == "undeclared"`}))
+	for id, cents := range []string{`900`, `"900"`, `"90"`, `900`} {
+		f.app.Decide("order", fmt.Sprintf(`{"id":%d,"user":"ada","price":{"cents":%s},"note":"undeclared"}`, id, cents))
+	}
+	if s := f.status(); s.Lag != 2 {
+		t.Errorf("got the status %v, want a lag of 2", s)
+	}
+	f.pull("s", 2, false)
 }
 
 func TestDecisionsWithFeatures(t *testing.T) {

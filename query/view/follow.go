@@ -57,6 +57,9 @@ func (f *follower) row(_ *window, row *sqlv1.Row) (size int, err error) {
 // discard is never needed: a client's query skips no bad rows.
 func (f *follower) discard(int, int) {}
 
+// skip leaves it to the progress to report the row.
+func (f *follower) skip(skippedRow) {}
+
 func (f *follower) trial() sink {
 	return &follower{send: func(*sqlv1.FollowResponse) error { return nil }}
 }

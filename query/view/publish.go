@@ -47,11 +47,11 @@ type publisher struct {
 	names   []string
 	key     int // index of the key column, or -1
 
-	messages []*pb.TopicMessage
-	size     int
-	hops     uint64
-	window   *window
-	headers  map[string]string // of that window
+	out broker.ViewOutput
+	// size and copied count the bytes of the rows and of the skipped messages.
+	size, copied int
+	window       *window
+	headers      map[string]string // of that window
 }
 
 func newPublisher(b *broker.Broker, d *viewv1.Definition, s *viewv1.State, columns []*sqlv1.Column) *publisher {
@@ -89,12 +89,12 @@ func (p *publisher) row(w *window, row *sqlv1.Row) (int, error) {
 		return 0, &answer.Refusal{Code: codes.ResourceExhausted, Reason: WindowTooLarge,
 			Message: fmt.Sprintf("the result exceeds %d MiB; select less, or shorten the window", maxResultBytes>>20)}
 	}
-	p.messages, p.size, p.hops = append(p.messages, m), p.size+size, max(p.hops, w.hops)
+	p.out.Rows, p.size, p.out.Hops = append(p.out.Rows, m), p.size+size, max(p.out.Hops, w.hops)
 	return size, nil
 }
 
 func (p *publisher) discard(rows, size int) {
-	p.messages, p.size = p.messages[:len(p.messages)-rows], p.size-size
+	p.out.Rows, p.size = p.out.Rows[:len(p.out.Rows)-rows], p.size-size
 }
 
 func (p *publisher) trial() sink { return newPublisher(nil, p.definition, nil, p.columns) }
@@ -118,11 +118,11 @@ func (p *publisher) encode(values []*sqlv1.Value) ([]byte, error) {
 
 func (p *publisher) flush(ctx context.Context, c *viewv1.Checkpoint, caughtUp bool) error {
 	recovered := caughtUp && p.state.Error != "" || c.Skip != p.state.Checkpoint.GetSkip()
-	if len(p.messages) > 0 || recovered || time.Since(p.committed) >= commitInterval && p.advanced(c) {
-		if err := p.broker.CommitView(ctx, p.definition, p.state, c, p.messages, p.hops); err != nil {
+	if len(p.out.Rows)+len(p.out.Skipped) > 0 || recovered || time.Since(p.committed) >= commitInterval && p.advanced(c) {
+		if err := p.broker.CommitView(ctx, p.definition, p.state, c, p.out); err != nil {
 			return err
 		}
-		p.messages, p.size, p.hops, p.committed = nil, 0, 0, time.Now()
+		p.out, p.size, p.copied, p.committed = broker.ViewOutput{}, 0, 0, time.Now()
 	}
 	p.observe(c, caughtUp)
 	return nil

@@ -90,11 +90,14 @@ func (s *Service) prepare(ctx context.Context, tables CatalogFunc, settings *sql
 	if err = q.resolveSource(ctx, catalog); err == nil {
 		err = q.checkParameters(ctx)
 	}
+	if err == nil && len(pinned) == 0 {
+		err = checkComplete(q.settings, catalog)
+	}
 	if err != nil {
 		q.statement.Close()
 		return nil, err
 	}
-	q.warnings = append(warningsOf(q.settings, catalog), q.statement.Warnings(q.parameters(&window{}))...)
+	q.warnings = q.statement.Warnings(q.parameters(&window{}))
 	return q, nil
 }
 

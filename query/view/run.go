@@ -48,6 +48,8 @@ type sink interface {
 	row(w *window, row *sqlv1.Row) (int, error)
 	// discard drops the last rows, which have not been flushed.
 	discard(rows, size int)
+	// skip takes a row of the source that no result includes.
+	skip(row skippedRow)
 	// trial returns a sink that refuses the same rows, and whose rows go nowhere.
 	trial() sink
 	// flush ends a step. The rows so far belong to complete windows, and the checkpoint is after them.
@@ -189,7 +191,7 @@ func (r *runner) emit(ctx context.Context, w *window) (size int, err error) {
 				err = r.evaluate(ctx, w, yield, s.kept...)
 			}
 			if err == nil {
-				r.progress.Bad, r.progress.LastBad = r.progress.Bad+s.bad, s.lastBad
+				s.report()
 			}
 		}
 	}
@@ -210,13 +212,17 @@ func (r *runner) read(ctx context.Context) (caughtUp bool, err error) {
 		}
 		r.extracted, err = scan.Extract(&r.request, h.Lineage, h.Index, record, r.extracted[:0])
 		for i := range r.extracted {
-			if w := r.admit(&r.extracted[i], record.Hops, repeated); w != nil {
+			w, reason := r.admit(&r.extracted[i], record.Hops, repeated)
+			if w != nil {
 				r.bytes += w.rows.Add(&r.extracted[i])
 				r.deleted.noteRow(w, &r.extracted[i])
 				w.hops, m.end = max(w.hops, record.Hops), max(m.end, w.end)
 				if r.progress.Pending++; repeated && r.unrestored > 0 {
 					r.unrestored--
 				}
+			} else if reason != "" && !repeated {
+				r.sink.skip(r.skipped(&r.extracted[i], reason))
+				limit -= len(r.extracted[i].Data)
 			}
 		}
 		rows += len(r.extracted)
@@ -228,10 +234,10 @@ func (r *runner) read(ctx context.Context) (caughtUp bool, err error) {
 	return caughtUp, err
 }
 
-// admit counts a row, and returns its window unless it is skipped.
-func (r *runner) admit(row *scan.Row, hops uint64, repeated bool) (w *window) {
+// admit counts a row, and returns its window or the reason to skip it. It returns neither for a row of another table.
+func (r *runner) admit(row *scan.Row, hops uint64, repeated bool) (_ *window, reason string) {
 	if !r.table.Admits(row) {
-		return nil
+		return nil, ""
 	}
 	p, now, at := r.progress, row.Time*1000, r.table.EventTime(row)
 	if repeated { // it has been counted
@@ -242,18 +248,22 @@ func (r *runner) admit(row *scan.Row, hops uint64, repeated bool) (w *window) {
 	switch {
 	case hops >= maxHops:
 		p.Looped++
+		return nil, "feedback loop: the row comes from a chain of 64 sends"
 	case r.windows == nil:
-		return &r.batch
+		return &r.batch, ""
 	case at < 0 || at > now+int64(maxAhead):
 		p.OutOfRange++
-	default:
-		if w = r.windows.assign(at, now); w == nil {
-			p.Late++
-		} else if w.rows.Len() == 0 {
-			r.bytes += windowBytes
-		}
+		return nil, "out of range: the event time is before 1970 or in the future"
 	}
-	return w
+	w := r.windows.assign(at, now)
+	if w == nil {
+		p.Late++
+		return nil, "late: the row's window had closed"
+	}
+	if w.rows.Len() == 0 {
+		r.bytes += windowBytes
+	}
+	return w, ""
 }
 
 // due returns the next window to evaluate, or nil.

@@ -39,8 +39,8 @@ func (s *Service) Skip(ctx context.Context, req *sqlv1.SkipViewRowsRequest) erro
 		default:
 			next.Skip = max(next.Skip, viewv1.Skip_SKIP_BACKLOG)
 		}
-		if err := s.Broker.CommitView(ctx, d, state, next, nil, state.Hops); err == nil ||
-			answer.Of(err).Code != codes.Aborted {
+		err = s.Broker.CommitView(ctx, d, state, next, broker.ViewOutput{Hops: state.Hops})
+		if err == nil || answer.Of(err).Code != codes.Aborted {
 			return err
 		}
 	}
@@ -65,9 +65,7 @@ type sieve struct {
 	*runner
 	window *window
 	kept   []*scan.Buffer
-
-	bad     uint64
-	lastBad string
+	bad    []skippedRow
 }
 
 // separate returns nil if the kept rows give a result. Unless the runner may skip rows, it returns an error that names
@@ -88,7 +86,7 @@ func (s *sieve) separate(ctx context.Context, failure error) error {
 			err = s.sift(ctx, parts[i], true)
 		}
 	}
-	if err == nil && s.bad == 0 {
+	if err == nil && len(s.bad) == 0 {
 		return failure
 	}
 	return err
@@ -134,19 +132,23 @@ func (s *sieve) sift(ctx context.Context, rows *scan.Buffer, together bool) erro
 
 // reject names a row by a condition that selects it. Its key and payload are not for every reader of the view.
 func (s *sieve) reject(row *scan.Row, failure error) error {
-	condition := fmt.Sprintf("_position = '%s'", answer.Position(row.Position))
-	if s.request.Source == scan.Messages {
-		condition = fmt.Sprintf("id = '%s'", row.ID)
-	}
 	refusal := *answer.Of(failure)
-	refusal.Message = fmt.Sprintf("row of %s with %s (%s): %s", s.settings.Source, condition,
+	refusal.Message = fmt.Sprintf("row of %s with %s (%s): %s", s.settings.Source, s.skipped(row, "").condition,
 		time.UnixMicro(row.Time).UTC().Format(time.RFC3339), answer.Text(refusal.Message, 512))
 	if s.skip != viewv1.Skip_SKIP_UNSPECIFIED {
-		s.bad, s.lastBad = s.bad+1, refusal.Message
+		s.bad = append(s.bad, s.skipped(row, refusal.Message))
 		return nil
 	}
 	if p, ok := s.sink.(*publisher); ok {
 		refusal.Message += "; to go on without it, run: granary view skip " + p.definition.Name
 	}
 	return &refusal
+}
+
+// report counts the bad rows and passes them to the sink, once the other rows have given a result.
+func (s *sieve) report() {
+	for _, row := range s.bad {
+		s.progress.Bad, s.progress.LastBad = s.progress.Bad+1, row.reason
+		s.sink.skip(row)
+	}
 }

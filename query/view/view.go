@@ -87,7 +87,7 @@ func (s *Service) Describe(ctx context.Context, d *viewv1.Definition) (*sqlv1.Vi
 	state, err := s.Broker.ViewState(ctx, d)
 	return &sqlv1.View{
 		Name: d.Name, Query: d.Query, Progress: state.GetCheckpoint().GetProgress(), Error: state.GetError(),
-		SkipsBadRows: state.GetCheckpoint().GetSkip() == viewv1.Skip_SKIP_ALWAYS, Warnings: s.storedWarnings(ctx, d),
+		SkipsBadRows: state.GetCheckpoint().GetSkip() == viewv1.Skip_SKIP_ALWAYS,
 	}, err
 }
 

@@ -91,7 +91,7 @@ func TestResultSizeIncludesEnvelopes(t *testing.T) {
 	p := newPublisher(nil, d, nil, []*sqlv1.Column{{Name: "key"}})
 	size, err := p.row(&window{end: 1}, &sqlv1.Row{Values: []*sqlv1.Value{{Kind: &sqlv1.Value_Text{Text: "a"}}}})
 	const envelope = "granary.topic/1/0123456789abcdef0123456789abcdef granary.broker.v1.Append"
-	if least := p.messages[0].SizeVT() + len(envelope); err != nil || size < least {
+	if least := p.out.Rows[0].SizeVT() + len(envelope); err != nil || size < least {
 		t.Errorf("the row counts %d bytes, but needs over %d; error: %v", size, least, err)
 	}
 }

@@ -44,15 +44,6 @@ func (s *Service) EventAt(ctx context.Context, name, event string, version uint3
 	return declared, err
 }
 
-// DecidedEvents returns the types of events that an app decides on.
-func (s *Service) DecidedEvents(ctx context.Context, name string) ([]*plan.Event, error) {
-	a, err := s.Apps.LoadFresh(ctx, name)
-	if err != nil {
-		return nil, err
-	}
-	return slices.DeleteFunc(slices.Clone(a.Active.Events), func(e *plan.Event) bool { return e.Decider == nil }), nil
-}
-
 func (s *Service) freshBatch(ctx context.Context, name, event string) (*Batch, error) {
 	if _, err := s.Apps.LoadFresh(ctx, name); err != nil {
 		return nil, err

@@ -16,6 +16,7 @@ import (
 
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/gateway/api"
+	"github.com/granary-dev/granary/grains/system/queue"
 	"github.com/granary-dev/granary/internal/auth"
 	"github.com/granary-dev/granary/messaging/broker"
 	"github.com/granary-dev/granary/messaging/feed"
@@ -188,11 +189,24 @@ func (s *Service) createSubscription(
 			return nil, err
 		}
 	}
-	err := cmp.Or(s.checkConnector(sub), s.checkEnforceable(sub.AllowedConsumers))
+	err := cmp.Or(s.authorizeFilter(ctx, sub), s.checkConnector(sub), s.checkEnforceable(sub.AllowedConsumers))
 	if err != nil {
 		return nil, err
 	}
 	return s.Broker.CreateSubscription(ctx, req)
+}
+
+// authorizeFilter keeps a new subscription from writing the failures of its filter to another user's topic.
+func (s *Service) authorizeFilter(ctx context.Context, sub *pb.Subscription) error {
+	if sub.Filter == "" || sub.DeadLetterTopic != "" {
+		return nil
+	}
+	registry, err := s.Broker.Registry(ctx)
+	topic := broker.DeadLetterName(sub.Name, sub.Stream)
+	if err != nil || queue.Find(registry.Topics, topic) == nil || queue.Find(registry.Subscriptions, sub.Name) != nil {
+		return err
+	}
+	return s.Guard.Authorize(ctx, auth.Admin, targetOf(topic))
 }
 
 // ListSubscriptions returns the subscriptions that the caller may see.

@@ -91,7 +91,7 @@ func (s *Service) getView(ctx context.Context, req *sqlv1.GetViewRequest) (*sqlv
 	if err != nil {
 		return nil, err
 	}
-	v.Warnings = append(v.Warnings, s.Views.ExpressionWarnings(ctx, d)...)
+	v.Warnings = s.Views.Warnings(ctx, d)
 	return &sqlv1.GetViewResponse{View: v}, nil
 }
 

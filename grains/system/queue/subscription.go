@@ -11,13 +11,18 @@ import (
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
 
+// KeepsFilterFailures is the first version of the subscriptions' kind whose window may have messages on which the
+// filter fails. Nodes that lack this version would deliver them.
+const KeepsFilterFailures = 6
+
 var subscriptionKind = grains.Kind[*brokerv1.Subscription]{
-	Name: SubscriptionKind, Version: 5, Doc: "the cursors and leases of a durable subscription",
+	Name: SubscriptionKind, Version: 6, Doc: "the cursors and leases of a durable subscription",
 	SnapshotEvery: 256,
 	Handlers:      subscriptionHandlers(configureV4),
 	Earlier: []grains.Logic[*brokerv1.Subscription]{
 		{Version: 1, Handlers: subscriptionHandlers(configure)}, {Version: 2, Handlers: subscriptionHandlers(configure)},
 		{Version: 3, Handlers: subscriptionHandlers(configure)}, {Version: 4, Handlers: subscriptionHandlers(configureV4)},
+		{Version: 5, Handlers: subscriptionHandlers(configureV4)},
 	},
 }
 

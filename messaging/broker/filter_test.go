@@ -1,0 +1,44 @@
+package broker
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/granary-dev/granary/cluster/routing/shardcall"
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/grains/system/queue"
+	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
+	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
+)
+
+// A node of the previous release would deliver a message that the filter has failed on.
+func TestFilterFailuresEnterTheWindowAfterActivation(t *testing.T) {
+	catalog, err := grains.NewCatalog(queue.Kinds()...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var active uint32
+	b := New(catalog.WithActive(func(string) uint32 { return active }), &refusingShards{}, shardcall.SystemClock{})
+	r, err := b.readerOf(&brokerv1.Config{Settings: &pb.Subscription{Stream: "app.decisions", Filter: "data.n > 1"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, active = range []uint32{queue.KeepsFilterFailures - 1, queue.KeepsFilterFailures} {
+		if got := r.matches(delivery{Message: &pb.Message{}}); got != (active == queue.KeepsFilterFailures) {
+			t.Errorf("version %d takes the message: %t", active, got)
+		}
+	}
+	if r.source.decisions != nil {
+		t.Error("a broker without apps, as retention has, would look up the types of decided events")
+	}
+}
+
+func TestDeadLetterNamesAreValid(t *testing.T) {
+	for _, reader := range []string{"a", strings.Repeat("a", 128)} {
+		first := DeadLetterName(reader, "")
+		second := DeadLetterName(reader, first)
+		if first == second || !validName.MatchString(first) || !validName.MatchString(second) {
+			t.Errorf("%s has the topics %s and %s", reader, first, second)
+		}
+	}
+}
