@@ -197,6 +197,25 @@ func TestTimerOfAnOrder(t *testing.T) {
 	}
 }
 
+func TestRestoredTimerWaitsUntilOwnersKnowItsVersion(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		decided := timed() + "decide: {unpaid: {otherwise: remind}}"
+		r := timerRig{newLabelRig(t, 2, decided)}
+		r.order("x", 0)
+		r.change(timed(unpaidTimer, ""))
+		r.work(40 * time.Second)
+		r.apply(strings.Replace(decided, "orders: {count: order}", "orders: {count: order}, paid: {count: payment}", 1))
+		r.fill(func(int) error {
+			r.work(2 * time.Second)
+			r.pay("y", 0) // the owners take a copy in which the version is pending
+			return nil
+		})
+		r.must(r.Timers.Fire(t.Context(), "a"))
+		r.work(timers.Grace + 10*time.Second)
+		r.wantRows("SELECT outcome FROM a_unpaid_decisions", "('remind')")
+	})
+}
+
 func TestRemovedTimerEndsWithinAnHour(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		r := newTimerRig(t)

@@ -67,7 +67,7 @@ func hasTimers(a *registry.App) bool { return len(a.State.Active.GetTimers()) > 
 func (s *Service) Fire(ctx context.Context, name string) error {
 	for {
 		a, err := s.Apps.Read(ctx, name)
-		if err != nil || !hasTimers(a) {
+		if err != nil || !hasTimers(a) || s.mayBeRestoring(a) {
 			return err
 		}
 		r := &round{Service: s, name: name, app: a}
@@ -76,6 +76,18 @@ func (s *Service) Fire(ctx context.Context, name string) error {
 			return err
 		}
 	}
+}
+
+// mayBeRestoring reports whether an owner's copy of the app may predate the activation that has restored a timer. It
+// would store an overdue timer's event without its decision, and call no actor. A new timer is never due that early.
+func (s *Service) mayBeRestoring(a *registry.App) bool {
+	age := s.Apps.Now().Sub(time.UnixMicro(a.State.Changed))
+	for _, t := range a.State.Active.Timers {
+		if len(t.Restored) > 0 && age.Abs() < app.Fence {
+			return true
+		}
+	}
+	return false
 }
 
 // round handles one page of each of an app's queues.
