@@ -19,6 +19,8 @@ const ListKeyField = "key"
 
 var (
 	markup = regexp.MustCompile(`(?i)<(?:!doctype|!--|\?xml|(?:html|head|body|title|meta|script)[\s>]|/\w+>)`)
+	// printedHeader starts the table in which the CLI shows a named list.
+	printedHeader = regexp.MustCompile(`^KEY +VALUES$`)
 	// Only the name of its column tells a prefix length from a count.
 	prefixName   = regexp.MustCompile(`(?i)mask|prefix|cidr|subnet|bits|len`)
 	prefixLength = regexp.MustCompile(`^/?\d{1,3}$`)
@@ -122,6 +124,8 @@ func (k *keyReader) readRow(r *tabular.Row) error {
 		plain && first && plan.IsErrorText(text):
 		return fmt.Errorf("line %d looks like a web page or an error message; download the file again, or if "+
 			"that is a key, put quotes around it", r.Line)
+	case plain && first && printedHeader.MatchString(text):
+		return fmt.Errorf("line %d starts a printed table; save the rows with -o json instead", r.Line)
 	case !k.Table.Lines:
 		return k.readKey(r)
 	}

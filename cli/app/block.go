@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -18,6 +19,7 @@ import (
 	"github.com/granary-dev/granary/grains/app/kinds/listkind"
 	"github.com/granary-dev/granary/grains/app/spec"
 	"github.com/granary-dev/granary/grains/app/table"
+	"github.com/granary-dev/granary/internal/excerpt"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
@@ -58,50 +60,98 @@ func unlistCommand(a *cli.App, t *cli.Target) *cobra.Command {
 	})
 }
 
+// listChange is one run of "granary app block", "allow" or "unlist".
+type listChange struct {
+	*cli.App
+	target *cli.Target
+	req    *appv1.ChangeListsRequest
+	verb   string
+
+	from, column string
+	literal      bool
+	file         datafile.Flags
+}
+
 func changeListsCommand(a *cli.App, t *cli.Target, action appv1.ListAction, cmd *cobra.Command) *cobra.Command {
-	var from, column string
-	var file datafile.Flags
-	req, verb := &appv1.ChangeListsRequest{Action: action}, cli.EnumName(action.String(), "LIST_ACTION_")
-	cmd.Use, cmd.Long = verb+" APP NAME [KEY...]", cmd.Long+listHelp
+	c := &listChange{App: a, target: t, req: &appv1.ChangeListsRequest{Action: action},
+		verb: cli.EnumName(action.String(), "LIST_ACTION_")}
+	cmd.Use, cmd.Long = c.verb+" APP NAME [KEY...]", cmd.Long+listHelp
 	cmd.Args = argsBetween(2, math.MaxInt, "an app, an entity or field, and keys")
 	cmd.ValidArgsFunction = Complete(t, entityNames)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		req.App, req.Name, req.Keys = args[0], args[1], args[2:]
-		if from != "" {
-			keys, err := readKeys(cmd.Context(), a, from, req.Name, column, &file)
-			if err != nil {
-				return err
-			}
-			req.Keys = append(req.Keys, keys...)
-		}
-		if from == "" && column != "" {
-			return cli.Usage(cmd, "--column needs --from FILE")
-		} else if len(req.Keys) == 0 {
-			return cli.Usage(cmd, "no keys; give them as arguments, or in the file of --from")
-		}
-		r, err := appv1.NewAppServiceClient(t.For(cmd)).ChangeLists(cmd.Context(), req)
-		if err != nil {
-			return err
-		}
-		if action != appv1.ListAction_LIST_ACTION_UNLIST {
-			warnOfNonAddresses(a, req.Keys)
-		}
-		if action == appv1.ListAction_LIST_ACTION_BLOCK && !a.JSON() {
-			warnOfPorts(a, req.Keys)
-			status, _ := fetch(cmd.Context(), t.For(cmd), req.App) // the change has succeeded
-			warnOfBlocked(a, status.GetActive().GetSpec())
-			warnOfUnknownItems(cmd.Context(), a, t.For(cmd), status.GetActive().GetSpec(), req)
-		}
-		return printListChange(a, verb, len(req.Keys), r)
+	cmd.RunE = c.run
+	f := cmd.Flags()
+	f.StringVar(&c.from, "from", "", "`file` with one key on each line; - is standard input")
+	f.StringVar(&c.column, "column", "", "read the keys from this `column` of a CSV, JSON, xlsx or Parquet file")
+	if !c.unlists() {
+		f.Var(cli.DurationFlag(&c.req.Duration), "for", "how long the entries last (default: until unlisted)")
+		f.BoolVar(&c.req.Shorten, "shorten", false, "also replace blocks that end later")
+		f.BoolVar(&c.literal, "literal", false, "accept keys that look mistaken, such as 203.0.113.*, as plain text")
 	}
-	cmd.Flags().StringVar(&from, "from", "", "`file` with one key on each line; - is standard input")
-	cmd.Flags().StringVar(&column, "column", "", "read the keys from this `column` of a CSV, JSON, xlsx or Parquet file")
-	if action != appv1.ListAction_LIST_ACTION_UNLIST {
-		cmd.Flags().Var(cli.DurationFlag(&req.Duration), "for", "how long the entries last (default: until unlisted)")
-		cmd.Flags().BoolVar(&req.Shorten, "shorten", false, "also replace blocks that end later")
-	}
-	file.AddFileFlags(cmd)
+	c.file.AddFileFlags(cmd)
 	return cmd
+}
+
+func (c *listChange) unlists() bool { return c.req.Action == appv1.ListAction_LIST_ACTION_UNLIST }
+
+func (c *listChange) run(cmd *cobra.Command, args []string) error {
+	ctx, req := cmd.Context(), c.req
+	req.App, req.Name, req.Keys = args[0], args[1], args[2:]
+	saved, err := c.readFile(ctx)
+	switch {
+	case err != nil:
+	case saved != nil:
+		return loadSaved(ctx, c.App, c.target, req.App, saved)
+	case c.from == "" && c.column != "":
+		err = cli.Usage(cmd, "--column needs --from FILE")
+	case len(req.Keys) == 0:
+		err = cli.Usage(cmd, "no keys; give them as arguments, or in the file of --from")
+	case !c.unlists() && !c.literal:
+		err = checkKeys(req.Name, req.Keys)
+	}
+	if err != nil {
+		return err
+	}
+	conn := c.target.For(cmd)
+	r, err := appv1.NewAppServiceClient(conn).ChangeLists(ctx, req)
+	if err != nil {
+		return err
+	}
+	if req.Action == appv1.ListAction_LIST_ACTION_BLOCK && !c.JSON() {
+		status, _ := fetch(ctx, conn, req.App) // the change has succeeded
+		warnOfBlocked(c.App, status.GetActive().GetSpec())
+		warnOfUnknownItems(ctx, c.App, conn, status.GetActive().GetSpec(), req)
+	}
+	return printListChange(c.App, c.verb, len(req.Keys), r)
+}
+
+// readFile adds the keys of --from to the request, or returns saved entries, which have their own expiries.
+func (c *listChange) readFile(ctx context.Context) ([]savedEntry, error) {
+	if c.from == "" {
+		return nil, nil
+	}
+	in, err := datafile.Open(c.App, c.from, &c.file)
+	if err != nil {
+		return nil, err
+	}
+	defer in.Close()
+	saved, err := readSaved(in)
+	isOther := func(e savedEntry) bool { return e.name != c.req.Name || e.list != c.verb }
+	switch {
+	case err != nil:
+		return nil, err
+	case saved == nil:
+		return nil, c.readKeys(ctx, in)
+	case c.file.Where != nil:
+	case c.unlists():
+		for _, e := range onlyNamed(saved, c.req.Name) {
+			c.req.Keys = append(c.req.Keys, e.key)
+		}
+		return nil, nil
+	case !slices.ContainsFunc(saved, isOther) && len(c.req.Keys) == 0 && c.req.Duration == nil && !c.req.Shorten:
+		return saved, nil
+	}
+	return nil, cli.Fail(fmt.Sprintf("load them as they were saved with: granary app lists %s --from %s", c.req.App,
+		cli.ShellQuote(c.from)), "%s has saved entries, whose list, name or expiry this command would change", in.Name)
 }
 
 func printListChange(a *cli.App, verb string, keys int, r *appv1.ChangeListsResponse) error {
@@ -118,48 +168,45 @@ func printListChange(a *cli.App, verb string, keys int, r *appv1.ChangeListsResp
 }
 
 // readKeys reads the keys of an entity or field from a column of a data file, or without one from each line.
-func readKeys(ctx context.Context, a *cli.App, path, name, column string, flags *datafile.Flags,
-) (keys []string, err error) {
-	if column != "" {
-		err = datafile.AssignField(flags.Map, dataset.ListKeyField+"="+column)
+func (c *listChange) readKeys(ctx context.Context, in *datafile.File) error {
+	if c.column != "" {
+		err := datafile.AssignField(c.file.Map, dataset.ListKeyField+"="+c.column)
+		if err != nil {
+			return err
+		}
 	}
-	if err != nil {
-		return nil, err
+	if c.file.Null == nil {
+		c.file.Null = []string{""} // an event can have the key NULL
 	}
-	if flags.Null == nil {
-		flags.Null = []string{""} // an event can have the key NULL
-	}
+	name := c.req.Name
 	list := dataset.KeyList{
 		Aliases: []string{name}, Headers: []string{name, name + "id", "id", dataset.ListKeyField},
 		SkipEmpty: true, MaxKeys: listkind.MaxListed,
-		Take: func(key string, _ *tabular.Row, _ []*tabular.Column) { keys = append(keys, key) },
+		Take: func(key string, _ *tabular.Row, _ []*tabular.Column) { c.req.Keys = append(c.req.Keys, key) },
 	}
-	err = readKeyList(ctx, a, path, list, flags)
-	return keys, err
+	return readKeyList(ctx, c.App, in, list, &c.file)
 }
 
-// warnOfNonAddresses names a key that looks like an address or is among addresses, but is none. The key is valid,
-// because a field may hold any text.
-func warnOfNonAddresses(a *cli.App, keys []string) {
-	suspects := slices.DeleteFunc(slices.Clone(keys), table.IsAddress)
-	if 2*len(suspects) > len(keys) {
-		suspects = slices.DeleteFunc(suspects, func(key string) bool { return !addressLike.MatchString(key) })
+// checkKeys refuses a key that is valid, because a field may hold any text, but would not match what was meant.
+func checkKeys(name string, keys []string) error {
+	refuse := func(key, problem, remedy string) error {
+		return cli.Fail(remedy+", or pass --literal if events have exactly this text",
+			"the key %q %s; the lists are unchanged", excerpt.Of(key), problem)
 	}
-	if len(suspects) > 0 {
-		fmt.Fprintf(a.Err, "warning: %s, such as %q, will match no address; write an address as 203.0.113.7, and a range "+
-			"as 203.0.113.0/24\n", cli.Plural(len(suspects), "key"), suspects[0])
-	}
-}
-
-// warnOfPorts covers an address that was copied from a log. The key is valid, because a field may hold endpoints.
-func warnOfPorts(a *cli.App, keys []string) {
+	others := slices.DeleteFunc(slices.Clone(keys), table.IsAddress)
+	amongAddresses := 2*len(others) <= len(keys)
 	for _, key := range keys {
 		socket, err := netip.ParseAddrPort(key)
-		if err == nil {
-			fmt.Fprintf(a.Err, "warning: %q matches only with that port; to cover the address, block %q\n", key, socket.Addr())
-			return
+		switch {
+		case err == nil:
+			return refuse(key, "would match only with that port", "write "+socket.Addr().String())
+		case strings.HasPrefix(key, name+"/"):
+			return refuse(key, "starts with its name, as the rows of block_list do", "save entries with granary app lists")
+		case (amongAddresses || addressLike.MatchString(key)) && !table.IsAddress(key):
+			return refuse(key, "would match no address", "write an address as 203.0.113.7 and a range as 203.0.113.0/24")
 		}
 	}
+	return nil
 }
 
 // warnOfBlocked covers an app with outcomes of its own, whose callers would not know the default one for a blocked key.
@@ -174,20 +221,30 @@ func warnOfBlocked(a *cli.App, s *appv1.Spec) {
 }
 
 func listsCommand(a *cli.App, t *cli.Target) *cobra.Command {
-	return &cobra.Command{
+	var from string
+	cmd := &cobra.Command{
 		Use:   "lists APP [NAME]",
-		Short: "Show an app's blocked and allowed keys",
+		Short: "Show or load an app's blocked and allowed keys",
 		Long: `Lists the blocked and allowed keys of an app, or those of one entity or field. An entry is unused if no decided
 event of the active version can have its key.
 
+With --from, it loads such output, a table or JSON, into the app instead. Each key gets its saved name, list and expiry.
+Expired and unused entries are skipped, and the app's other entries stay.
+
 JSON output, one object per line: name, key, list (block or allow), expireTime, unused.`,
-		Example:           "  granary app lists payments",
+		Example: `  granary app lists payments
+  granary app lists payments -o json > lists.json
+  granary app lists checkout --from lists.json`,
 		Args:              argsBetween(1, 2, "an app and optionally an entity or field"),
 		ValidArgsFunction: Complete(t, entityNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			name := append(args, "")[1]
+			if cmd.Flags().Changed("from") {
+				return loadSavedFile(cmd, a, t, args[0], name, from)
+			}
 			out := a.NewTable("NAME", "KEY", "LIST", "EXPIRES")
 			page := func(size uint32, token string) ([]*appv1.ListEntry, string, error) {
-				req := &appv1.GetListsRequest{App: args[0], Name: append(args, "")[1], PageSize: size, PageToken: token}
+				req := &appv1.GetListsRequest{App: args[0], Name: name, PageSize: size, PageToken: token}
 				r, err := appv1.NewAppServiceClient(t.For(cmd)).GetLists(cmd.Context(), req)
 				return r.GetEntries(), r.GetNextPageToken(), err
 			}
@@ -196,8 +253,10 @@ JSON output, one object per line: name, key, list (block or allow), expireTime, 
 				if e.Unused {
 					list += " (unused)"
 				}
-				return out.Item(appjson.ListEntry(e), e.Name, e.Key, list, cli.ExpiryText(e.ExpireTime))
+				return out.Item(appjson.ListEntry(e), e.Name, tableKey(e.Key), list, cli.ExpiryText(e.ExpireTime))
 			})
 		},
 	}
+	cmd.Flags().StringVar(&from, "from", "", "load the entries that this command saved to a `file`; - is standard input")
+	return cmd
 }

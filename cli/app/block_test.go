@@ -1,24 +1,24 @@
 package app
 
 import (
+	"fmt"
 	"strings"
 	"testing"
-
-	"github.com/granary-dev/granary/cli"
 )
 
-func TestBlockWarnsOfNonAddresses(t *testing.T) {
+func TestBlockRefusesKeysThatWouldNotMatch(t *testing.T) {
 	for keys, want := range map[string]string{
-		"#Tor 198.51.100.7":                       `1 key, such as "#Tor"`,
-		"9.9.9.* 9.9.9.1-9.9.9.5 010.001.001.001": `3 keys, such as "9.9.9.*"`,
-		"ann bob 198.51.100.7":                    "",
-		"10.0.0.0/8 ::1 192.0.2.1:443":            "",
-		"1.2.3 120.0.6099.109 192.0.2.1/ann":      "",
+		"#Tor 198.51.100.7":                  `"#Tor" would match no address`,
+		"ann 9.9.9.*":                        `"9.9.9.*" would match no address`,
+		"9.9.9.1-9.9.9.5":                    "would match no address",
+		"010.001.001.001":                    "would match no address",
+		"192.0.2.1:443":                      "only with that port",
+		"ip/192.0.2.1":                       "starts with its name",
+		"ann bob 198.51.100.7":               "<nil>",
+		"10.0.0.0/8 ::1":                     "<nil>",
+		"1.2.3 120.0.6099.109 192.0.2.1/ann": "<nil>",
 	} {
-		out := &strings.Builder{}
-		warnOfNonAddresses(&cli.App{Err: out}, strings.Fields(keys))
-		got, _, _ := strings.Cut(strings.TrimPrefix(out.String(), "warning: "), ", will match no address")
-		if got != want {
+		if got := fmt.Sprint(checkKeys("ip", strings.Fields(keys))); !strings.Contains(got, want) {
 			t.Errorf("%s: got %q, want %q", keys, got, want)
 		}
 	}

@@ -23,12 +23,8 @@ var keyAliases = map[bool][]string{
 }
 
 // readKeyList checks the whole file of a block list or a named list, and reports the rows that gave no key.
-func readKeyList(ctx context.Context, a *cli.App, path string, list dataset.KeyList, flags *datafile.Flags) error {
-	in, err := datafile.Open(a, path, flags)
-	if err != nil {
-		return err
-	}
-	defer in.Close()
+func readKeyList(ctx context.Context, a *cli.App, in *datafile.File, list dataset.KeyList, flags *datafile.Flags,
+) error {
 	o := flags.Options
 	o.Reject = in.Rejects.Add
 	read, err := list.Read(ctx, in.Reader(), o)
@@ -70,7 +66,12 @@ func readListFile(ctx context.Context, a *cli.App, path string, s *appv1.ListSpe
 			}
 		},
 	}
-	err := readKeyList(ctx, a, path, list, flags)
+	in, err := datafile.Open(a, path, flags)
+	if err != nil {
+		return nil, err
+	}
+	defer in.Close()
+	err = readKeyList(ctx, a, in, list, flags)
 	if err == nil && len(rows) == 0 { // a failed download must not empty the list
 		return nil, cli.Fail("to remove all rows, pass --clear", "the file has no rows; the list is unchanged")
 	}
