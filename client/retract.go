@@ -22,9 +22,16 @@ func Retract(ctx context.Context, conn grpc.ClientConnInterface, app, event stri
 // RetractOwned is [Retract] for the events of one owner, given as ENTITY/KEY. An id that several owners have needs it.
 func RetractOwned(ctx context.Context, conn grpc.ClientConnInterface, app, event, owner string, ids ...string,
 ) (*appv1.RetractEventsResponse, error) {
+	return RetractWith(ctx, conn, &appv1.RetractEventsRequest{App: app, Event: event, Ids: ids, Owner: owner})
+}
+
+// RetractWith is [Retract] with all options, such as ActorsCorrected for the events that actors have had.
+func RetractWith(ctx context.Context, conn grpc.ClientConnInterface, r *appv1.RetractEventsRequest,
+) (*appv1.RetractEventsResponse, error) {
 	all := &appv1.RetractEventsResponse{}
-	for chunk := range slices.Chunk(ids, maxRetractIDs) {
-		req := &appv1.RetractEventsRequest{App: app, Event: event, Ids: chunk, Owner: owner}
+	for chunk := range slices.Chunk(r.Ids, maxRetractIDs) {
+		req := &appv1.RetractEventsRequest{App: r.App, Event: r.Event, Ids: chunk, Owner: r.Owner,
+			ActorsCorrected: r.ActorsCorrected}
 		res, err := appv1.NewRetractionServiceClient(conn).RetractEvents(ctx, req)
 		if err != nil {
 			return nil, err

@@ -3,12 +3,12 @@ package app
 import (
 	"fmt"
 	"math"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/granary-dev/granary/apps/registry"
+	"github.com/granary-dev/granary/apps/revise/retract"
 	"github.com/granary-dev/granary/cli"
 	"github.com/granary-dev/granary/client"
 	"github.com/granary-dev/granary/dataset/tabular"
@@ -16,6 +16,10 @@ import (
 )
 
 const scanTimeout = 10 * time.Minute
+
+// ActorsRemedy is the way to retract the events that actors have had.
+const ActorsRemedy = "take the events out of their states with granary app call, and repeat the command with " +
+	"--actors-corrected"
 
 // allowScan raises the default timeout for a request that may search all history.
 func allowScan(cmd *cobra.Command, t *cli.Target) {
@@ -26,7 +30,7 @@ func allowScan(cmd *cobra.Command, t *cli.Target) {
 
 func retractCommand(a *cli.App, t *cli.Target) *cobra.Command {
 	var yes bool
-	var owner string
+	req := &appv1.RetractEventsRequest{}
 	cmd := &cobra.Command{
 		Use:   "retract APP EVENT ID...",
 		Short: "Take events or labels out of features and training",
@@ -34,7 +38,10 @@ func retractCommand(a *cli.App, t *cli.Target) *cobra.Command {
 does not bring them back. For labels, EVENT is LABEL_label and ID is that of the labelled event; if another event gave
 the label (by:), retract that event. The command can be repeated. It fails if an id is unknown, after retracting the
 others. If several owners have an id, it retracts nothing and lists them; choose one with --owner. For a file, use
-"granary import undo". A retraction does not change the state of an actor, so it names those that have had the events.
+"granary import undo".
+
+A retraction cannot change the state of an actor. If actors have had the events, it names them and changes nothing.
+Correct them with "granary app call", and then pass --actors-corrected.
 
 JSON output: the lists of ids retracted, alreadyRetracted and unknown, and incompleteKeys. If there are such actors,
 also actors and moreActors.`,
@@ -43,32 +50,47 @@ also actors and moreActors.`,
 		Args:              argsBetween(3, math.MaxInt, "an app, a type of event and one or more ids"),
 		ValidArgsFunction: Complete(t, EventNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			ids := args[2:]
+			req.App, req.Event, req.Ids = args[0], args[1], args[2:]
 			if !yes {
-				return cli.Usage(cmd, "retracting %s cannot be undone; add --yes to confirm", cli.Plural(len(ids), "event"))
+				return cli.Usage(cmd, "retracting %s cannot be undone; add --yes to confirm",
+					cli.Plural(len(req.Ids), "event"))
 			}
 			allowScan(cmd, t)
 			stop := a.Waiting(cmd.Context(), "finding the events, and waiting until every entity has removed them")
-			r, err := client.RetractOwned(cmd.Context(), t.For(cmd), args[0], args[1], owner, ids...)
+			r, err := client.RetractWith(cmd.Context(), t.For(cmd), req)
 			stop()
 			if err != nil {
-				f := cli.AsFailure(err)
-				if f.Reason == registry.AmbiguousID {
-					f.Next = "repeat the command for that id with --owner ENTITY/KEY"
-				}
-				return f
+				return WithRetractionRemedy(cli.AsFailure(err))
 			}
 			return printRetraction(a, args[1], r)
 		},
 	}
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "confirm the retraction; required")
-	cmd.Flags().StringVar(&owner, "owner", "", "retract only the events of the owner with this `name`, as ENTITY/KEY")
+	cmd.Flags().StringVar(&req.Owner, "owner", "", "retract only the events of the owner with this `name`, as ENTITY/KEY")
+	AddActorsFlag(cmd, &req.ActorsCorrected)
 	return cmd
+}
+
+// AddActorsFlag adds the flag that allows retracting the events that actors have had.
+func AddActorsFlag(cmd *cobra.Command, corrected *bool) {
+	cmd.Flags().BoolVar(corrected, "actors-corrected", false, "confirm that you took the events out of the actors' states")
+}
+
+// WithRetractionRemedy says how to go on after the refusals of a retraction or an undo.
+func WithRetractionRemedy(f *cli.Failure) *cli.Failure {
+	switch f.Reason {
+	case registry.AmbiguousID:
+		f.Next = "repeat the command for that id with --owner ENTITY/KEY"
+	case retract.ActorsAffected:
+		f.Next = ActorsRemedy
+	case retract.ActorDeadLetters:
+		f.Next = "resolve them with granary deadletter drop or retry, and repeat the command"
+	}
+	return f
 }
 
 func printRetraction(a *cli.App, event string, r *appv1.RetractEventsResponse) error {
 	WarnOfIncompleteKeys(a, int(r.IncompleteKeys))
-	WarnOfActors(a, r.Actors, r.MoreActors)
 	view := map[string]any{"retracted": orEmpty(r.Retracted), "alreadyRetracted": orEmpty(r.AlreadyRetracted),
 		"unknown": orEmpty(r.Unknown), "incompleteKeys": r.IncompleteKeys, "events": r.Events}
 	if len(r.Actors) > 0 {
@@ -97,23 +119,4 @@ func WarnOfIncompleteKeys(a *cli.App, keys int) {
 		fmt.Fprintf(a.Err, "warning: up to %s could not be recomputed from history; the affected features read as "+
 			"incomplete\n", cli.Plural(keys, "key"))
 	}
-}
-
-// WarnOfActors reports the actors, if any, that have received or sent retracted events.
-func WarnOfActors(a *cli.App, names []string, more bool) {
-	if len(names) == 0 {
-		return
-	}
-	quoted := make([]string, len(names))
-	for i, name := range names {
-		quoted[i] = cli.Plain(cli.ShellQuote(name))
-	}
-	list := strings.Join(quoted, ", ")
-	if more {
-		list += ", and more"
-	}
-	fmt.Fprintln(a.Err, "warning: a retraction does not change the state of an actor; correct those that have had the "+
-		"events with granary app call:", list)
-	fmt.Fprintln(a.Err, "warning: the events they have sent stay; a retry of a retracted event's dead letter, or a new "+
-		"import of it, would call them again")
 }

@@ -49,9 +49,11 @@ func startListeningSite(t *testing.T) listeningSite {
 	return s
 }
 
-func (s listeningSite) apply(source string) {
+func (s listeningSite) apply(source string) { s.applyWith(source, listeningScript) }
+
+func (s listeningSite) applyWith(source, script string) {
 	dir := s.TempDir()
-	for name, text := range map[string]string{"site.yaml": source, "site.star": listeningScript} {
+	for name, text := range map[string]string{"site.yaml": source, "site.star": script} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			s.Fatal(err)
 		}
@@ -69,24 +71,49 @@ func (s listeningSite) placeOrder() {
 	})
 }
 
-func TestRetractionNamesActors(t *testing.T) {
+func TestRetractionNeedsCorrectedActors(t *testing.T) {
 	s := startListeningSite(t)
 	s.placeOrder()
-	s.run("app retract site order o1 --yes", "", "does not change the state of an actor; correct those that have had the "+
-		"events with granary app call: 'cart/-$(my) cart', clerk/eve, dunning/ada, stock/tea warning: the events")
-	s.run("app retract site order o1 --yes -o json", "", `"clerk/eve"`)
+	const retract = "app retract site order o1 --yes"
+	s.run(retract, "", `would still count them: "cart/-$(my) cart", "clerk/eve", "dunning/ada", "stock/tea";`)
+	s.run("app get site user ada -o json", "", `"n":1`)
+	s.run(retract+" --actors-corrected", "", "retracted 1 event")
+	s.run(retract+" -o json", "", `"clerk/eve"`)
 	s.run("app actor site dunning/ada", "", "seen")
+}
 
+func TestUndoNeedsCorrectedActors(t *testing.T) {
+	s := startListeningSite(t)
+	s.apply(strings.Replace(listeningApp, "wait: 1s", "wait: 1d", 1))
 	rows := "id,user,basket\n"
 	for i := range 101 {
-		rows += fmt.Sprintf("i%d,cy,b%03d\n", i, i)
+		rows += fmt.Sprintf("i%d,u%d,b%03[1]d\n", i, i%7)
 	}
 	const load = "import app site order -"
-	loaded := s.run(load+" --history", rows, "history calls no actor (cart, stock)")
-	if undone := s.run("import undo --yes "+importID.FindString(loaded), "", "exit 0"); strings.Contains(undone, "actor") {
-		t.Errorf("history has called no actor, but got %s", undone)
-	}
-	s.run("import undo --yes "+importID.FindString(s.run(load, rows, "exit 0")), "", "cart/b098, cart/b099, and more")
+	s.run("import undo --yes "+importID.FindString(s.run(load+" --history", rows, "exit 0")), "", "retracted 101 events")
+	undo := "import undo --yes " + importID.FindString(s.run(load, rows, "published 101 events"))
+	s.run(undo, "", `"cart/b098", "cart/b099", and more`)
+	s.run(load, rows, "already imported 101 events")
+	s.run(undo+" --actors-corrected", "", "retracted 101 events exit 0")
+
+	// The actors of an erased event are unknown.
+	undo = "import undo --yes " + importID.FindString(s.run(load, "id,user,basket\nx,gone,b", "published 1 event"))
+	s.run("app delete site user gone --yes", "", "deleted")
+	s.run(undo, "", "any that had its deleted or expired events (1)")
+}
+
+func TestDeadLetterOfAnActorStopsARetraction(t *testing.T) {
+	s := listeningSite{t, startLimitApp(t)}
+	s.applyWith(strings.Replace(listeningApp, "wait: 1s", "wait: 1d", 1),
+		strings.Replace(listeningScript, `ctx.state["seen"] = True`, `1 // len(event["basket"][1:])`, 1))
+	const load, confirm = "import app site order -", " --yes --actors-corrected"
+	undo := "import undo " + importID.FindString(s.run(load, "id,user,basket\no1,ada,b\no2,bob,b2", "published 2 events"))
+	s.run("app retract site order o1"+confirm, "", `the actor "cart/b" has a dead letter`)
+	s.run(undo+confirm, "", `the actor "cart/b" has a dead letter`)
+	s.run("import ls", "", "finished")
+	s.run("app retract site order o2"+confirm, "", "retracted 1 event")
+	s.run("deadletter drop --all --yes granary.actor/site/", "", "exit 0")
+	s.run(undo+confirm, "", "retracted 1 event (1 already retracted)")
 }
 
 func TestDeletionNamesActors(t *testing.T) {

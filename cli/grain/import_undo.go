@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/granary-dev/granary/apps/revise/retract"
 	"github.com/granary-dev/granary/cli"
 	appcli "github.com/granary-dev/granary/cli/app"
 	"github.com/granary-dev/granary/cli/datafile"
@@ -33,6 +34,9 @@ func importUndoCommand(a *cli.App) *cobra.Command {
 then be imported. Rows that another import or a live event had stored first still count. The undo runs until this
 command ends, and can be repeated. Imports into kinds cannot be undone.
 
+An undo cannot change the state of an actor. If actors have had the events, it names them and changes nothing. Correct
+them with "granary app call", and then pass --actors-corrected; a new import of the rows calls them again.
+
 JSON output: id, retracted, alreadyRetracted, incompleteKeys. If actors have had the events, also actors and
 moreActors.`,
 		Example: `  # With an id from "granary import ls":
@@ -43,6 +47,7 @@ moreActors.`,
 	u.target.AddTo(cmd)
 	addRetryFor(cmd, &u.options.RetryFor)
 	cmd.Flags().BoolVarP(&u.yes, "yes", "y", false, "confirm; without it, the import is only described")
+	appcli.AddActorsFlag(cmd, &u.options.ActorsCorrected)
 	cmd.Flags().BoolVar(&u.rebuild, "rebuild", false,
 		"if its events have expired, rebuild the app; its features then lose all expired events for good")
 	return cmd
@@ -74,7 +79,11 @@ func (u *importUndo) run(cmd *cobra.Command, id string) error {
 	}
 	report, err := u.options.Undo(cmd.Context(), i)
 	progress.Line.Clear()
-	appcli.WarnOfActors(u.app, report.Actors, report.MoreActors)
+	if _, ok := errors.AsType[*importer.ActorsError](err); ok {
+		f := cli.Fail(appcli.ActorsRemedy, "import undo: %s was not undone, because %w", id, err)
+		f.Reason = retract.ActorsAffected
+		return f
+	}
 	if errors.Is(err, importer.ErrHistoryExpired) {
 		return cli.Fail("repeat the command with --rebuild; the features then lose all expired events, also those of "+
 			"other imports", "import undo: %s of %s, but %w",
@@ -87,7 +96,7 @@ func (u *importUndo) run(cmd *cobra.Command, id string) error {
 	if !cli.AccessDenied(err) {
 		f.Next = "run the command again later to finish the undo"
 	}
-	return f
+	return appcli.WithRetractionRemedy(f)
 }
 
 // find returns an import that can be undone.

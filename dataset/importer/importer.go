@@ -45,6 +45,8 @@ type Options struct {
 	Shrink bool
 	// Warn is needed for an app with a catalogue.
 	Warn func(string)
+	// ActorsCorrected lets an undo retract the events that actors have had.
+	ActorsCorrected bool
 	// Rebuild, if set, ends an undo whose events have expired, by rebuilding the app without them.
 	Rebuild func(ctx context.Context, app string) error
 	// DryRun only counts.

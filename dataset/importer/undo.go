@@ -5,10 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/granary-dev/granary/internal/retry"
@@ -23,6 +26,30 @@ const clockSkew = time.Hour
 // ErrHistoryExpired ends an undo that could not read all events of the import. The rows stay in the log, because they
 // would count twice if they were imported again.
 var ErrHistoryExpired = errors.New("history has expired, so some of its events may still count")
+
+// ActorsError refuses an undo after which actors would still count its events, and count them again in a new import.
+type ActorsError struct {
+	// Actors and MoreActors are as in [UndoReport]. Unread counts the events that were deleted or have expired, whose
+	// actors are unknown.
+	Actors     []string
+	MoreActors bool
+	Unread     int
+}
+
+func (e *ActorsError) Error() string {
+	var names []string
+	for _, name := range e.Actors {
+		names = append(names, strconv.Quote(name))
+	}
+	if e.MoreActors {
+		names = append(names, "and more")
+	}
+	if e.Unread > 0 {
+		names = append(names, fmt.Sprintf("any that had its deleted or expired events (%d)", e.Unread))
+	}
+	return "these actors would still count its events, and a new import would count them twice: " +
+		strings.Join(names, ", ")
+}
 
 // UndoReport counts events, including labels.
 type UndoReport struct {
@@ -51,7 +78,12 @@ func (r UndoReport) Found() int { return r.Retracted + r.AlreadyRetracted }
 func (o Options) Undo(ctx context.Context, i Import) (report UndoReport, _ error) {
 	app, _ := i.App()
 	started := time.UnixMicro(i.Summary.StartedAtMicros)
-	err := o.checkUndo(ctx, app, i.ID, started)
+	req := &appv1.UndoImportRequest{App: app, ImportId: i.ID, StartTime: timestamppb.New(started.Add(-clockSkew)),
+		ActorsCorrected: o.ActorsCorrected}
+	hasActors, err := o.checkUndo(ctx, app, i.ID, started)
+	if err == nil && hasActors && !i.undone() {
+		err = o.checkActors(ctx, i, proto.CloneOf(req))
+	}
 	if err != nil {
 		return report, err
 	}
@@ -60,7 +92,6 @@ func (o Options) Undo(ctx context.Context, i Import) (report UndoReport, _ error
 		return report, err
 	}
 
-	req := &appv1.UndoImportRequest{App: app, ImportId: i.ID, StartTime: timestamppb.New(started.Add(-clockSkew))}
 	atMost, published := i.Counts()
 	if i.Summary.Exact {
 		atMost = published
@@ -98,19 +129,43 @@ func (o Options) Undo(ctx context.Context, i Import) (report UndoReport, _ error
 }
 
 // checkUndo finds the usual refusals before the log changes, because an unfinished undo stops overlapping imports.
-func (o Options) checkUndo(ctx context.Context, app, id string, started time.Time) error {
+// It reports whether the app has actors that a dry run can name.
+func (o Options) checkUndo(ctx context.Context, app, id string, started time.Time) (hasActors bool, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, o.RetryFor)
 	defer cancel()
 	future := timestamppb.New(started.AddDate(100, 0, 0)) // an empty page checks only the role
-	_, err := o.undoPage(ctx, &appv1.UndoImportRequest{App: app, ImportId: id, StartTime: future})
+	page, err := o.undoPage(ctx, &appv1.UndoImportRequest{App: app, ImportId: id, StartTime: future, DryRun: true})
 	if err != nil {
-		return err
+		return false, err
 	}
 	r, err := appv1.NewAppServiceClient(o.Conn).GetApp(ctx, &appv1.GetAppRequest{App: app})
 	if pending := r.GetApp().GetPending(); pending.GetApplyTime().AsTime().After(started) {
-		return fmt.Errorf("version %d is backfilling the import's events; see granary app show %s", pending.GetNumber(), app)
+		return false, fmt.Errorf("version %d is backfilling the import's events; see granary app show %s",
+			pending.GetNumber(), app)
 	}
-	return err
+	return page.DryRun && len(r.GetApp().GetActive().GetSpec().GetActors()) > 0, err
+}
+
+// checkActors reads the whole import first, because a node refuses only the page that has an actor's event.
+func (o Options) checkActors(ctx context.Context, i Import, req *appv1.UndoImportRequest) error {
+	_, published := i.Counts()
+	var found UndoReport
+	req.DryRun = true
+	for more := true; more; more = req.PageToken != "" {
+		o.Progress("undoing", 0, published)
+		page, err := o.undoPage(ctx, req)
+		if err != nil {
+			return err
+		}
+		found.Retracted += int(page.Retracted)
+		found.addActors(page)
+		req.PageToken = page.NextPageToken
+	}
+	unread := max(0, published-found.Retracted)
+	if o.ActorsCorrected || len(found.Actors)+unread == 0 {
+		return nil
+	}
+	return &ActorsError{found.Actors, found.MoreActors, unread}
 }
 
 // undoPage has no deadline, because a page may replay the history of busy keys.

@@ -19,7 +19,7 @@ func (r *run) retract(e model.Event) {
 		return
 	}
 	r.settle()
-	req := &appv1.RetractEventsRequest{App: "a", Event: e.Type, Ids: []string{e.ID}}
+	req := &appv1.RetractEventsRequest{App: "a", Event: e.Type, Ids: []string{e.ID}, ActorsCorrected: true}
 	res := must(appv1.NewRetractionServiceClient(r.conn).RetractEvents(r.ctx, req))
 	isNew := slices.ContainsFunc(records, func(s *model.Record) bool { return s.Retracted == 0 })
 	r.compare("retraction", "the number of unknown ids", len(res.Unknown), model.Exactly(0))

@@ -87,7 +87,7 @@ func (r *run) retractFromCart(cart int) {
 		}
 		r.settle()
 		r.awaitTimers()
-		req := &appv1.RetractEventsRequest{App: "a", Event: e.Type(), Ids: []string{e.ID}}
+		req := &appv1.RetractEventsRequest{App: "a", Event: e.Type(), Ids: []string{e.ID}, ActorsCorrected: true}
 		must(appv1.NewRetractionServiceClient(r.conn).RetractEvents(r.ctx, req))
 		r.carts.Events = slices.Delete(r.carts.Events, i, i+1)
 		return

@@ -9,9 +9,6 @@ import (
 	"github.com/granary-dev/granary/cluster/routing/answer"
 )
 
-// maxNamedOwners bounds the owners in an error message.
-const maxNamedOwners = 4
-
 // selectOwner drops the events of other owners, or without an owner refuses an id that several have.
 func (f *idSearch) selectOwner(ids []string) error {
 	owner := f.owner
@@ -64,13 +61,13 @@ func (f *idSearch) dropOthers(id, owner string) {
 	f.found[id] = kept
 }
 
-func quoteSome(owners []string) string {
+func quoteSome(names []string) string {
 	var quoted []string
-	for _, owner := range owners[:min(len(owners), maxNamedOwners)] {
-		quoted = append(quoted, fmt.Sprintf("%q", owner))
+	for _, name := range names[:min(len(names), maxQuoted)] {
+		quoted = append(quoted, fmt.Sprintf("%q", name))
 	}
-	if len(owners) > maxNamedOwners {
-		quoted = append(quoted, "...")
+	if len(names) > maxQuoted {
+		quoted = append(quoted, fmt.Sprint("and ", len(names)-maxQuoted, " more"))
 	}
 	return strings.Join(quoted, ", ")
 }

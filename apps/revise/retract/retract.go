@@ -58,7 +58,8 @@ func (s *Service) RetractEvents(ctx context.Context, req *appv1.RetractEventsReq
 		return nil, err
 	}
 	events := search.events()
-	if err := (&retractor{Service: s, name: req.App}).retract(ctx, events); err != nil {
+	err = (&retractor{Service: s, name: req.App, actorsCorrected: req.ActorsCorrected}).retract(ctx, events)
+	if err != nil {
 		return nil, err
 	}
 	res := &appv1.RetractEventsResponse{}
@@ -78,10 +79,11 @@ func (s *Service) RetractEvents(ctx context.Context, req *appv1.RetractEventsReq
 			res.Events++
 		}
 	}
-	res.Actors, res.MoreActors, err = s.actorsOf(ctx, a, events)
+	names, err := s.actorsOf(ctx, a, events)
 	if err != nil {
 		return nil, err
 	}
+	res.Actors, res.MoreActors = firstActors(names)
 	inexact, err := s.rebuildKeysOf(ctx, a, withLines(events), entities.MaxReplayed, nil)
 	res.IncompleteKeys = uint32(len(inexact))
 	if err == nil && search.expired && len(res.Unknown) > 0 {
@@ -129,8 +131,8 @@ func count(events []*ownedEvent) (all, retractedNow uint32) {
 // retractor commits the RetractEvent of each of some events.
 type retractor struct {
 	*Service
-	name     string
-	freesIDs bool
+	name                      string
+	freesIDs, actorsCorrected bool
 
 	app     *registry.App
 	deleted entities.DeletionTimes
@@ -144,7 +146,14 @@ func (r *retractor) retract(ctx context.Context, events []*ownedEvent) error {
 	if len(events) == 0 {
 		return nil
 	}
-	remaining, err := r.prepare(ctx, events)
+	remaining, affected, err := r.prepare(ctx, events)
+	switch {
+	case err != nil:
+	case len(affected) > 0 && !r.actorsCorrected:
+		err = errActorsAffected(affected)
+	default:
+		err = r.announceRetractions(ctx, r.name)
+	}
 	if err != nil {
 		return err
 	}
@@ -180,20 +189,22 @@ func unfinished(err error) error {
 	return err
 }
 
-// prepare returns the events that are not retracted yet, once no removal can overtake one of their samples.
-func (r *retractor) prepare(ctx context.Context, events []*ownedEvent) (remaining []*ownedEvent, _ error) {
+// prepare returns the events that are not retracted yet and their actors, once no removal can overtake one of their
+// samples. It changes nothing.
+func (r *retractor) prepare(ctx context.Context, events []*ownedEvent,
+) (remaining []*ownedEvent, affected []string, _ error) {
 	if slices.ContainsFunc(events, func(e *ownedEvent) bool { return e.Ranked != nil }) {
-		return nil, errRanked()
+		return nil, nil, errRanked()
 	}
 	if err := r.Barrier.AwaitLabels(ctx, r.name); err != nil {
-		return nil, unfinished(err)
+		return nil, nil, unfinished(err)
 	}
 	err := r.addRechecks(ctx, events)
 	if err == nil {
 		err = r.addLines(ctx, events)
 	}
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	events = withLines(events)
 	var ids []entities.RecordID
@@ -212,10 +223,10 @@ func (r *retractor) prepare(ctx context.Context, events []*ownedEvent) (remainin
 			remaining = append(remaining, e)
 		}
 	}
-	if err != nil {
-		return nil, err
+	if err == nil {
+		affected, err = r.checkActors(ctx, remaining)
 	}
-	return remaining, r.announceRetractions(ctx, r.name)
+	return remaining, affected, err
 }
 
 // commit reports false if it must be repeated with a newer copy of the app.

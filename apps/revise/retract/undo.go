@@ -47,24 +47,34 @@ func (s *Service) UndoImport(ctx context.Context, req *appv1.UndoImportRequest) 
 	}
 	events := slices.DeleteFunc(slices.Clone(stored), isLine)
 	res := &appv1.UndoImportResponse{HistoryExpired: page.ExpiredBefore >= max(a.State.Created, request.Time.From)}
-	if progress.Rebuilding {
+	r := &retractor{Service: s, name: req.App, freesIDs: true, actorsCorrected: req.ActorsCorrected}
+	var affected []string
+	switch {
+	case req.DryRun:
+		res.DryRun = true
+		res.Retracted, _ = count(events)
+		if len(events) > 0 {
+			_, affected, err = r.prepare(ctx, events)
+		}
+	case progress.Rebuilding:
 		var inexact []uint64
 		inexact, err = s.rebuildKeysOf(ctx, a, stored, maxUndoReplayed, progress.Inexact)
 		res.IncompleteKeys = uint32(len(inexact))
 		res.Recomputed, _ = count(events)
 		progress.Inexact = append(progress.Inexact, inexact...)
 		progress.Inexact = progress.Inexact[max(0, len(progress.Inexact)-maxInexact):]
-	} else {
-		err = (&retractor{Service: s, name: req.App, freesIDs: true}).retract(ctx, events)
+	default:
+		err = r.retract(ctx, events)
 		if err == nil {
 			err = s.freeKeptIDs(ctx, events)
 		}
 		if err == nil {
-			res.Actors, res.MoreActors, err = s.actorsOf(ctx, a, events)
+			affected, err = s.actorsOf(ctx, a, events)
 		}
 		all, retracted := count(events)
 		res.Retracted, res.AlreadyRetracted = retracted, all-retracted
 	}
+	res.Actors, res.MoreActors = firstActors(affected)
 	switch {
 	case err != nil:
 		return nil, err
@@ -72,7 +82,7 @@ func (s *Service) UndoImport(ctx context.Context, req *appv1.UndoImportRequest) 
 		progress.Cursor = page.Next
 	case page.Next.LastHash < math.MaxUint64: // after a split, this repeats some rows
 		progress.Cursor = cursorAt(s.Grains, page.Next.LastHash+1)
-	case !progress.Rebuilding:
+	case !progress.Rebuilding && !req.DryRun:
 		progress.Cursor, progress.Rebuilding = cursorAt(s.Grains, 0), true
 	default:
 		return res, nil

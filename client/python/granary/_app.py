@@ -369,13 +369,22 @@ class AsyncApp:
         await self.send(f"{name}_label", event, wait_all=wait_all, timeout=timeout)
 
     async def retract(
-        self, event: str, ids: Id | Iterable[Id], *, owner: str | None = None, timeout: float | None = None
+        self,
+        event: str,
+        ids: Id | Iterable[Id],
+        *,
+        owner: str | None = None,
+        actors_corrected: bool = False,
+        timeout: float | None = None,
     ) -> RetractResult:
         """Take stored events out of all features and training, for good. The call can be repeated.
 
-        If several owners have an event with an id, choose one with `owner`, such as "card/ada".
+        If several owners have an event with an id, choose one with `owner`, such as "card/ada". Events that actors
+        have had are refused, until you have corrected those actors and pass `actors_corrected`.
         """
         chosen = b"" if owner is None else b',"owner":%b' % dumps(owner)
+        if actors_corrected:
+            chosen += b',"actorsCorrected":true'
         many = isinstance(ids, Iterable) and not isinstance(ids, (str, bytes))
         items = [dumps(_text(id)) for id in cast("Iterable[Id]", ids if many else [ids])]
         deadline, responses = self._transport.deadlines(timeout), []

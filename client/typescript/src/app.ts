@@ -146,6 +146,8 @@ export interface SendResult {
 export interface RetractOptions extends CallOptions {
   /** Chooses among several owners that have an event with an id, such as `card/ada`. */
   owner?: string;
+  /** Confirms that the actors that have had the events are corrected. Without it, such events are refused. */
+  actorsCorrected?: boolean;
 }
 
 /** The ids of a retraction, as text. Each is in one of the lists. */
@@ -278,9 +280,10 @@ export class App {
     const items = [ids].flat().map((id) => stringify(keyText(id)));
     const path = this.#path('retract', event);
     const owner = options.owner === undefined ? '' : `,"owner":${stringify(options.owner)}`;
+    const corrected = options.actorsCorrected ? ',"actorsCorrected":true' : '';
     const result: RetractResult = { retracted: [], alreadyRetracted: [], unknown: [], incompleteKeys: 0 };
     for (const batch of split(items)) {
-      const body = `{"ids":${join(items, batch)}${owner}}`;
+      const body = `{"ids":${join(items, batch)}${owner}${corrected}}`;
       const response = await call.send<RetractResult>({ path, body }, { hedge: false });
       result.retracted.push(...response.retracted);
       result.alreadyRetracted.push(...response.alreadyRetracted);

@@ -65,13 +65,14 @@ func parseRetraction(r *http.Request, body []byte, req *appv1.RetractEventsReque
 			maxRetractBytes)
 	}
 	var in struct {
-		IDs   []string
-		Owner string
+		IDs             []string
+		Owner           string
+		ActorsCorrected bool
 	}
 	if err := decodeStrictly(trimBody(body), &in); err != nil {
 		return answer.Invalid(answer.MalformedRequest, "body", `want {"ids": [STRING]}: %v`, err)
 	}
-	req.Ids, req.Owner = in.IDs, in.Owner
+	req.Ids, req.Owner, req.ActorsCorrected = in.IDs, in.Owner, in.ActorsCorrected
 	_, err := parseQuery(r.URL.RawQuery)
 	return err
 }

@@ -33,9 +33,13 @@ type RetractEventsRequest struct {
 	Ids []string `protobuf:"bytes,3,rep,name=ids,proto3" json:"ids,omitempty"`
 	// If set, only the events of this owner are retracted. It is ENTITY/KEY, as in an explanation. Without it, an id
 	// that several owners have is refused with AMBIGUOUS_ID, and nothing is retracted.
-	Owner         string `protobuf:"bytes,4,opt,name=owner,proto3" json:"owner,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Owner string `protobuf:"bytes,4,opt,name=owner,proto3" json:"owner,omitempty"`
+	// Confirms that the caller has taken the events out of the states of the actors that received or sent them, which a
+	// retraction cannot do. Without it, such events are refused with ACTORS_AFFECTED. They are always refused with
+	// ACTOR_DEAD_LETTERS while one of those actors has a dead letter, whose retry could count them.
+	ActorsCorrected bool `protobuf:"varint,5,opt,name=actors_corrected,json=actorsCorrected,proto3" json:"actors_corrected,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *RetractEventsRequest) Reset() {
@@ -94,6 +98,13 @@ func (x *RetractEventsRequest) GetOwner() string {
 		return x.Owner
 	}
 	return ""
+}
+
+func (x *RetractEventsRequest) GetActorsCorrected() bool {
+	if x != nil {
+		return x.ActorsCorrected
+	}
+	return false
 }
 
 // RetractEventsResponse is the response of RetractEvents. Each id is in one of its lists.
@@ -207,7 +218,12 @@ type UndoImportRequest struct {
 	// If set, a journal time before the start of the import. Older history is not read.
 	StartTime *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=start_time,json=startTime,proto3" json:"start_time,omitempty"`
 	// The next_page_token of the previous response, or empty to start.
-	PageToken     string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	PageToken string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	// As in RetractEventsRequest. A refusal covers one page, so check the whole import with dry_run first.
+	ActorsCorrected bool `protobuf:"varint,5,opt,name=actors_corrected,json=actorsCorrected,proto3" json:"actors_corrected,omitempty"`
+	// Changes nothing, and needs no actors_corrected. It counts the import's events as retracted, and names the actors
+	// of those that still count.
+	DryRun        bool `protobuf:"varint,6,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -270,6 +286,20 @@ func (x *UndoImportRequest) GetPageToken() string {
 	return ""
 }
 
+func (x *UndoImportRequest) GetActorsCorrected() bool {
+	if x != nil {
+		return x.ActorsCorrected
+	}
+	return false
+}
+
+func (x *UndoImportRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
 // UndoImportResponse is the response of UndoImport. Its counts cover one page.
 type UndoImportResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -288,7 +318,9 @@ type UndoImportResponse struct {
 	// As in RetractEventsResponse. Several pages may name the same actor.
 	Actors []string `protobuf:"bytes,7,rep,name=actors,proto3" json:"actors,omitempty"`
 	// As in RetractEventsResponse.
-	MoreActors    bool `protobuf:"varint,8,opt,name=more_actors,json=moreActors,proto3" json:"more_actors,omitempty"`
+	MoreActors bool `protobuf:"varint,8,opt,name=more_actors,json=moreActors,proto3" json:"more_actors,omitempty"`
+	// The call was a dry run. Nodes before release 0.9.0 ignore the request's dry_run.
+	DryRun        bool `protobuf:"varint,9,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -379,16 +411,24 @@ func (x *UndoImportResponse) GetMoreActors() bool {
 	return false
 }
 
+func (x *UndoImportResponse) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
 var File_granary_app_v1_retraction_proto protoreflect.FileDescriptor
 
 const file_granary_app_v1_retraction_proto_rawDesc = "" +
 	"\n" +
-	"\x1fgranary/app/v1/retraction.proto\x12\x0egranary.app.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"f\n" +
+	"\x1fgranary/app/v1/retraction.proto\x12\x0egranary.app.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x91\x01\n" +
 	"\x14RetractEventsRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x14\n" +
 	"\x05event\x18\x02 \x01(\tR\x05event\x12\x10\n" +
 	"\x03ids\x18\x03 \x03(\tR\x03ids\x12\x14\n" +
-	"\x05owner\x18\x04 \x01(\tR\x05owner\"\xf6\x01\n" +
+	"\x05owner\x18\x04 \x01(\tR\x05owner\x12)\n" +
+	"\x10actors_corrected\x18\x05 \x01(\bR\x0factorsCorrected\"\xf6\x01\n" +
 	"\x15RetractEventsResponse\x12\x1c\n" +
 	"\tretracted\x18\x01 \x03(\tR\tretracted\x12+\n" +
 	"\x11already_retracted\x18\x02 \x03(\tR\x10alreadyRetracted\x12\x18\n" +
@@ -397,14 +437,16 @@ const file_granary_app_v1_retraction_proto_rawDesc = "" +
 	"\x06events\x18\x05 \x01(\rR\x06events\x12\x16\n" +
 	"\x06actors\x18\x06 \x03(\tR\x06actors\x12\x1f\n" +
 	"\vmore_actors\x18\a \x01(\bR\n" +
-	"moreActors\"\x9c\x01\n" +
+	"moreActors\"\xe0\x01\n" +
 	"\x11UndoImportRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x1b\n" +
 	"\timport_id\x18\x02 \x01(\tR\bimportId\x129\n" +
 	"\n" +
 	"start_time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\tstartTime\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x04 \x01(\tR\tpageToken\"\xb2\x02\n" +
+	"page_token\x18\x04 \x01(\tR\tpageToken\x12)\n" +
+	"\x10actors_corrected\x18\x05 \x01(\bR\x0factorsCorrected\x12\x17\n" +
+	"\adry_run\x18\x06 \x01(\bR\x06dryRun\"\xcb\x02\n" +
 	"\x12UndoImportResponse\x12\x1c\n" +
 	"\tretracted\x18\x01 \x01(\rR\tretracted\x12+\n" +
 	"\x11already_retracted\x18\x02 \x01(\rR\x10alreadyRetracted\x12'\n" +
@@ -416,7 +458,8 @@ const file_granary_app_v1_retraction_proto_rawDesc = "" +
 	"recomputed\x12\x16\n" +
 	"\x06actors\x18\a \x03(\tR\x06actors\x12\x1f\n" +
 	"\vmore_actors\x18\b \x01(\bR\n" +
-	"moreActors2\xc6\x01\n" +
+	"moreActors\x12\x17\n" +
+	"\adry_run\x18\t \x01(\bR\x06dryRun2\xc6\x01\n" +
 	"\x11RetractionService\x12\\\n" +
 	"\rRetractEvents\x12$.granary.app.v1.RetractEventsRequest\x1a%.granary.app.v1.RetractEventsResponse\x12S\n" +
 	"\n" +
