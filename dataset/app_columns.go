@@ -258,8 +258,8 @@ func (a *appParser) checkMatched(t *tabular.Table) error {
 		}
 		switch {
 		case clears && a.catalog.deferClearing(field, report):
-		case refused:
-			return problem
+		case refused, c.Field == s.declared.EventSpec.Time && spare != nil && !s.declared.Replaces:
+			return problem // old rows would pass for new ones
 		default:
 			s.Warn(problem.Error())
 		}

@@ -56,7 +56,7 @@ func TestCommandsWithLeastPrivilege(t *testing.T) {
 		return run("auth key create k --expires 2d --role "+roles, ExitDone, "gry_")
 	}
 	publisher, both := key("publish:account"), key("publish:account,read:account,read:merchant")
-	run("import transactions - --token "+publisher, ExitDone, "published 1")
+	run("import transactions - --live --token "+publisher, ExitDone, "published 1")
 	run("import transactions - --token "+publisher, ExitDone, "already imported 1")
 	run("retention ls --token "+publisher, ExitDone, "everything is kept forever")
 	run("retention set --kind account --max-age 90d --idle-ttl 36h", ExitDone, "after 90d, delete grains idle for 36h")

@@ -39,7 +39,7 @@ func TestImportAndLoadFiles(t *testing.T) {
 		file = "id,time,card,merchant,amount,currency,fraud\nr,2023-05-19,007,m,-2,EUR,\n" +
 			"b,2023-05-18,007,m,500,JPY,\na,2023-05-17,007,m,8.40,EUR,"
 		bad      = "0\nc,2023-05-17,007,m,=1+1,EUR,"
-		transfer = "import transactions - --map account=card"
+		transfer = "import transactions - --live --map account=card"
 		account  = "grain get account/007 -o json"
 	)
 	rejects := filepath.Join(t.TempDir(), "rejects.csv")
@@ -67,7 +67,7 @@ func TestImportAndLoadFiles(t *testing.T) {
 		export = "id,time,account,merchant,amount,currency,status,amount refunded\n" +
 			"a,2023-05-17,sam,m,99.00,usd,Failed,0\nb,2023-05-18,\x1b,m,1.00,usd,Paid,0\n" +
 			"c,2023-05-18,sam,m,10.00,usd,Paid,0\nd,2023-05-19,sam,m,40.00,usd,Paid,"
-		filtered = "import transactions - --where account=sam"
+		filtered = "import transactions - --live --where account=sam"
 	)
 	run(filtered, export+"0", ExitDone, "rows 4,", "filtered 1 row unpaid, left out 1 row with status=failed",
 		"USD charges 2, total 50.00, median 25.00 published 2 events", "4 2023-05-18T00:00:00Z charge c sam m 10.00 USD 1000")

@@ -27,6 +27,7 @@ type File struct {
 	app     *cli.App
 	flags   *Flags
 	Name    string
+	IsStdin bool
 	file    *os.File
 	Line    *cli.LiveLine
 	Rejects tabular.Rejects
@@ -72,7 +73,7 @@ func readFile[T any](
 func Open(a *cli.App, path string, flags *Flags) (in *File, err error) {
 	in = &File{app: a, flags: flags, Name: path, Line: a.NewLiveLine()}
 	if path == "-" {
-		in.Name = "standard input"
+		in.Name, in.IsStdin = "standard input", true
 		in.file, err = tabular.Spool(a.In)
 	} else {
 		in.file, err = tabular.OpenFile(path)

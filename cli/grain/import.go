@@ -52,21 +52,17 @@ func importTransactionsCommand(a *cli.App) *cobra.Command {
 currency, fraud, amountRefunded and refundTime. Negative amounts, credits and rows of a type such as "refund" are
 refunds. Failed and pending payments are left out.
 
-Pass --history for past transactions. Otherwise their fraud alerts reach live subscriptions and webhooks.`,
+Unless you pass --history, their fraud alerts reach live subscriptions and webhooks.` + historyHelp,
 		Example: `  granary import transactions payments.csv --map account=card --history`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return runImport(cmd.Context(), r, args[0], dataset.ReadTransactions,
-				func(s *dataset.Set[dataset.Transaction]) importer.Input {
-					suggestHistory(r, s, func(t dataset.Transaction) time.Time { return t.Time }, "fraud alerts",
-						"train the model without alerts")
-					return importer.Transactions(s, delay)
-				})
+				func(s *dataset.Set[dataset.Transaction]) importer.Input { return importer.Transactions(s, delay) })
 		},
 	})
 	r.input.AddTransactionFlags(cmd)
 	r.input.Totals = true
 	cmd.Flags().Var((*dayDuration)(&delay), "label-delay", "time from a charge to its fraud label")
-	cmd.Flags().BoolVar(&r.options.History, "history", false, "train the model without fraud alerts or drift reports")
+	r.addModeFlags(cmd, "train the model without fraud alerts or drift reports")
 	return cmd
 }
 
@@ -114,6 +110,8 @@ type importRun struct {
 	target  cli.Target
 	input   datafile.Flags
 	options importer.Options
+	// live is the flag that confirms old events as live ones.
+	live bool
 	// id is set once the import has sent events.
 	id string
 	// useSchema is set if reading the file needs the kind's schema.
@@ -145,6 +143,9 @@ func (r *importRun) command(cmd *cobra.Command) *cobra.Command {
 			}
 		} else if len(args) != 1 {
 			return cli.Usage(cmd, "%s requires one file, or - for standard input", cmd.CommandPath())
+		}
+		if r.live && r.options.History {
+			return cli.Usage(cmd, "choose one of --history and --live")
 		}
 		if len(r.options.Source) > 200 || !utf8.ValidString(r.options.Source) {
 			return cli.Usage(cmd, "--source must be at most 200 bytes of UTF-8")
@@ -226,8 +227,14 @@ func (r *importRun) send(ctx context.Context, files ...*importFile) error {
 	o, first := r.options, files[0].in
 	o.Timeout, conn.Timeout = conn.Timeout, o.RetryFor
 	o.Conn, o.Progress = conn, first.ShowProgress
+	if !r.live {
+		o.AskHistory = func(old importer.OldEvents) (bool, error) { return r.askHistory(ctx, old, files) }
+	}
 	own, reports, err := importer.Merge(ctx, inputsOf(files), o)
 	first.Line.Clear()
+	if f, ok := errors.AsType[*cli.Failure](err); ok && f.Reason == oldEvents {
+		return f
+	}
 	if errors.Is(err, importer.ErrAlreadyImported) {
 		return cli.Fail("pass --force to send its rows again; they may then count twice", "%s: %w", first.Name, err)
 	}

@@ -28,8 +28,6 @@ type appImport struct {
 	fileOptions []fileOption
 
 	complete, allowUnmatched bool
-	// hasTimers says that the app declares a timer.
-	hasTimers bool
 }
 
 func importAppCommand(a *cli.App) *cobra.Command {
@@ -41,8 +39,9 @@ func importAppCommand(a *cli.App) *cobra.Command {
 name to the declared fields and converted to their types. The other columns are kept in the event (keptColumns in
 JSON), so that a later version can declare them; --ignore leaves one out.
 
-A column with a label is sent as that label after --label-delay, and never as a field. Pass --history for past events
-that the app decides on. Otherwise their decisions reach live subscriptions and webhooks.
+A column with a label is sent as that label after --label-delay, and never as a field.
+
+With --history, the events publish no decisions, open no cases, start no timers and call no actors.` + historyHelp + `
 
 If the rows label other events, the import counts those that name no stored event (unmatchedLabels in JSON). If none
 names one, nothing is sent; pass --allow-unmatched for labels that come before their events.
@@ -86,7 +85,7 @@ FILE:. The JSON output is then a list named files, in which each element also na
 		},
 	})
 	r.addFileOptions(cmd)
-	cmd.Flags().BoolVar(&r.options.History, "history", false, "decide and train without publishing decisions or labels")
+	r.addModeFlags(cmd, "decide and train, but publish nothing, start no timers and call no actors")
 	cmd.Flags().BoolVar(&r.complete, "complete", false, "the file is the whole catalogue: remove the items that it lacks")
 	cmd.Flags().BoolVar(&r.options.Shrink, "shrink", false, "accept a catalogue that takes most items out of the lists")
 	cmd.Flags().BoolVar(&r.allowUnmatched, "allow-unmatched", false, "send labels even if none names a stored event")
@@ -132,9 +131,8 @@ func (r *appImport) run(ctx context.Context) (err error) {
 	}
 	for _, f := range r.files {
 		r.warnBefore(f, inputsOf(files))
-		r.warnOfTimers(f, appcli.Newest(app).GetSpec())
+		r.warnOfCancellations(f, appcli.Newest(app).GetSpec())
 	}
-	r.warnOfActors(appcli.Newest(app).GetSpec())
 	r.options.Warn = func(text string) { fmt.Fprintln(r.app.Err, "warning:", cli.Plain(text)) }
 	err = r.send(ctx, files...)
 	for _, f := range r.files {

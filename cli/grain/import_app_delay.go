@@ -2,7 +2,6 @@ package grain
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -44,16 +43,4 @@ func (f *appFile) checkDelays(app *appv1.App) error {
 		}
 	}
 	return nil
-}
-
-// warnOfDelays names the columns that get the common delay although no model learns them, such as refunds.
-func (f *appFile) warnOfDelays() {
-	for _, l := range f.Schema.Event().Labels {
-		_, chosen := f.labels.Delays[l.Name]
-		delay := dayDuration(f.Schema.LabelDelay(l.Name, f.labels))
-		if l.Fact && f.set.Has(l.Name) && !chosen && delay > 0 {
-			f.Schema.Warn(fmt.Sprintf("the label %s follows its event after %s; set its own delay with "+
-				"--label-delay %[1]s=DELAY", l.Name, delay.String()))
-		}
-	}
 }

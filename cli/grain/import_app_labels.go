@@ -27,9 +27,13 @@ func (r *appImport) matchLabels(ctx context.Context, app *appv1.App) error {
 		m.Files = append(m.Files, importer.AppRows{Set: f.set, Event: f.Schema.Event()})
 	}
 	for i, f := range r.files {
-		if f.givesPendingLabel(app) {
-			f.Schema.Warn("the labels were not compared with the stored events, because their version is not active yet")
+		switch pending := f.givesPendingLabel(app); {
+		case pending && r.allowUnmatched:
 			continue
+		case pending:
+			return cli.Fail("repeat the command once that version is active (granary app show "+r.name+"), or pass "+
+				"--allow-unmatched", "%s: the labels cannot be compared with the stored events until version %d is active; "+
+				"nothing was sent", f.in.Name, app.Pending.GetNumber())
 		}
 		matches, err := m.Match(ctx, m.Files[i])
 		if err != nil {

@@ -8,25 +8,19 @@ import (
 
 	"github.com/granary-dev/granary/cli"
 	appcli "github.com/granary-dev/granary/cli/app"
-	"github.com/granary-dev/granary/dataset"
 	"github.com/granary-dev/granary/dataset/importer"
 	"github.com/granary-dev/granary/grains/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
 func (r *appImport) warnBefore(f *appFile, all []importer.File) {
-	timeOf := func(e dataset.AppEvent) time.Time { return e.Time }
-	if f.decided() {
-		suggestHistory(&r.importRun, f.set, timeOf, "decisions", "import them without publishing")
-	}
 	f.WarnOfPositivesOnly(f.labels.PositivesOnly)
-	f.warnOfDelays()
 	if labels := f.Schema.Labels; len(labels) > 0 && !f.set.Has(labels[0]) && !f.set.Table.Given(labels[0]) &&
 		!slices.ContainsFunc(r.files, func(other *appFile) bool { return other.gives(labels[0]) }) {
 		f.Schema.Warn("no column for the label " + labels[0] + "; pass --label COLUMN, or --label '' if the file has none")
 	}
 	lacking := f.events.Lacking(all)
-	if lacking == nil || f.set.First.IsZero() || !r.options.History && !mostlyOld(f.set, timeOf) {
+	if lacking == nil || f.set.First.IsZero() || !r.options.History && time.Since(f.set.First) < importer.OldAge {
 		return
 	}
 	var pairs []string
@@ -38,65 +32,30 @@ func (r *appImport) warnBefore(f *appFile, all []importer.File) {
 		f.event, strings.Join(lacking, " and "), r.mergedCommand(pairs...)))
 }
 
-// warnOfTimers says what the import means for the timers that the file's type of event starts.
-func (r *appImport) warnOfTimers(f *appFile, s *appv1.Spec) {
-	r.hasTimers = len(spec.Timers(s)) > 0
-	timers := appcli.TimersAfter(s, f.event)
-	switch names := strings.Join(timers, ", "); {
-	case names == "":
-	case r.options.History:
-		f.Schema.Warn("history starts no timers (" + names + "), even if their deadlines are still to come; " +
-			"import the rows that need them without --history")
+// warnOfCancellations names the events that could cancel the file's overdue timers, and that the import lacks.
+func (r *appImport) warnOfCancellations(f *appFile, s *appv1.Spec) {
+	if r.options.History || f.set.First.IsZero() {
 		return
-	case !f.set.Last.IsZero() && mostlyOld(f.set, func(e dataset.AppEvent) time.Time { return e.Time }):
-		f.Schema.Warn("most rows are more than a day old, and their overdue timers (" + names + ") will fire a minute " +
-			"after the import; pass --history to start none")
 	}
-	for _, name := range timers {
-		r.warnOfCancellations(f, s, spec.Find(s.Events, name))
+	for _, name := range appcli.TimersAfter(s, f.event) {
+		timer := spec.Find(s.Events, name).Timer
+		lacking := r.lackingCancellations(s, timer)
+		if lacking != nil && time.Since(f.set.First).Microseconds() > timer.WaitMicros {
+			f.Schema.Warn(fmt.Sprintf("this import lacks the %s events that cancel its overdue %s timers; unless those are "+
+				"stored, import them in the same command, or within a minute after it", strings.Join(lacking, " and "), name))
+		}
 	}
 }
 
-// warnOfCancellations names the events that could cancel the file's overdue timers, and that the import lacks.
-func (r *appImport) warnOfCancellations(f *appFile, s *appv1.Spec, timer *appv1.EventSpec) {
-	var lacking []string
-	for _, unless := range timer.Timer.Unless {
+func (r *appImport) lackingCancellations(s *appv1.Spec, timer *appv1.TimerSpec) (lacking []string) {
+	for _, unless := range timer.Unless {
 		event := spec.Root(s, unless.Event).Name
 		isImported := slices.ContainsFunc(r.files, func(other *appFile) bool { return other.event == event })
 		if !isImported && !slices.Contains(lacking, event) {
 			lacking = append(lacking, event)
 		}
 	}
-	if lacking != nil && !f.set.First.IsZero() && time.Since(f.set.First).Microseconds() > timer.Timer.WaitMicros {
-		f.Schema.Warn(fmt.Sprintf("this import lacks the %s events that cancel its overdue %s timers; unless those are "+
-			"stored, import them in the same command, or within a minute after it", strings.Join(lacking, " and "), timer.Name))
-	}
-}
-
-// warnOfActors says once what the import means for the actors that list its events or their lines.
-func (r *appImport) warnOfActors(s *appv1.Spec) {
-	var names []string
-	var last *appFile
-	for _, f := range r.files {
-		isListed := func(listed *appv1.ActorEvent) bool {
-			event := spec.Find(s.Events, listed.Name)
-			return listed.Name == f.event || event.GetEach() != "" && event.Parent == f.event
-		}
-		for _, a := range s.Actors {
-			if slices.ContainsFunc(a.Events, isListed) && !slices.Contains(names, a.Name) {
-				names, last = append(names, a.Name), f
-			}
-		}
-	}
-	switch list := strings.Join(names, ", "); {
-	case last == nil:
-	case r.options.History:
-		last.Schema.Warn("history calls no actor (" + list + "); import the rows that they need without --history, " +
-			"after granary import undo if they are stored already")
-	case !last.set.Last.IsZero() && mostlyOld(last.set, func(e dataset.AppEvent) time.Time { return e.Time }):
-		last.Schema.Warn("most rows are more than a day old, and they will call actors (" + list + "); " +
-			"pass --history to call none")
-	}
+	return lacking
 }
 
 // gives reports whether the file's events give a label to others.
@@ -144,8 +103,11 @@ func (r *appImport) mergedCommand(pairs ...string) string {
 	if r.options.Source != "" {
 		command += " --source=" + cli.ShellQuote(r.options.Source)
 	}
-	if r.hasTimers && !r.options.History { // history would start none
-		return command
+	switch {
+	case r.options.History:
+		command += " --history"
+	case r.live:
+		command += " --live"
 	}
-	return command + " --history"
+	return command
 }

@@ -223,12 +223,16 @@ func (r importJSON) eventFigures() []cli.Figure {
 	if r.DryRun {
 		published, removed = "would publish", "would remove"
 	}
-	unmatched := ""
+	old, unmatched := "", ""
+	if r.DryRun {
+		old = unlessZero(r.Old, "old event")
+	}
 	if r.UnmatchedLabels != nil {
 		unmatched = unlessZero(*r.UnmatchedLabels, "label")
 	}
 	return []cli.Figure{
 		{published, cli.Plural(r.Published, "event")},
+		{"needs --history or --live", old},
 		{"already imported", unlessZero(r.AlreadyImported, "event")},
 		{removed, unlessZero(r.Removed, "item")},
 		{"unknown, hidden", unlessZero(r.HiddenKeys, "key")},

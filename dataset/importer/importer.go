@@ -39,6 +39,8 @@ type Options struct {
 	Force bool
 	// History marks the events as past ones, which raise no alerts and publish no decisions.
 	History bool
+	// AskHistory decides History before old events are sent. If it is nil, they are live.
+	AskHistory func(OldEvents) (bool, error)
 	// Complete is nil unless the import removes the items that its files lack.
 	Complete *Complete
 	// Shrink accepts a catalogue that looks truncated, or takes most items out of the lists.
@@ -66,6 +68,8 @@ type Report struct {
 	Published       int `json:"published"`
 	AlreadyImported int `json:"alreadyImported"`
 	Refused         int `json:"refused"`
+	// Old counts the [OldEvents], unless the options say whether they are history.
+	Old int `json:"old,omitempty"`
 	// Removed counts the items that a complete catalogue lacked.
 	Removed int `json:"removed,omitempty"`
 	// HiddenKeys counts the other keys that it lacked, which only views, orders or updates had named.
@@ -110,6 +114,9 @@ func Merge(ctx context.Context, files []File, o Options) (own Import, _ []Report
 	}
 	if err == nil {
 		err = scopeSnapshots(ctx, own, parts)
+	}
+	if err == nil {
+		err = o.chooseMode(ctx, parts)
 	}
 	if err == nil {
 		err = send(ctx, &own, parts, o)

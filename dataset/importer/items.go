@@ -19,6 +19,8 @@ type Input struct {
 	// logScope precedes the source in the log.
 	logScope  string
 	transport func([]*part) transport
+	// alerts says that the rows raise fraud alerts unless they are history.
+	alerts bool
 
 	// These are set for an app. provides has the type of the rows, and the types of their labels.
 	app      *appTarget
@@ -73,7 +75,7 @@ func newInput[T any](s *dataset.Summary, rows iter.Seq2[T, error], convert func(
 // Transactions are charges, refunds and, after the delay, labels.
 func Transactions(s *dataset.Set[dataset.Transaction], labelDelay time.Duration) Input {
 	hasID := s.Has("id")
-	return newInput(&s.Summary, dataset.Timeline(s, labelDelay, time.Now()), func(t dataset.Step) item {
+	in := newInput(&s.Summary, dataset.Timeline(s, labelDelay, time.Now()), func(t dataset.Step) item {
 		identity := record().Text("transaction").Text(t.Account).Bool(t.Label)
 		if hasID || t.Label {
 			identity = identity.Text(t.ID)
@@ -87,6 +89,8 @@ func Transactions(s *dataset.Set[dataset.Transaction], labelDelay time.Duration)
 		return item{line: t.Line, time: t.Time, identity: hash(identity.Bool(t.Cents < 0)), content: hash(content),
 			revisable: t.Label, event: t.Event}
 	})
+	in.alerts = true
+	return in
 }
 
 // Ratings are identified by action, user, product and time.

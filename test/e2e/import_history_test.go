@@ -23,7 +23,7 @@ func TestImportedHistoryTrainsWithoutAlerts(t *testing.T) {
 		at := time.Date(2024, 3, 1, 0, 30*i, 0, 0, time.UTC).Format(time.RFC3339)
 		file = fmt.Appendf(file, "t%d,%s,%d,%s,%d,%d\n", i, at, i%53, merchant, amount, fraud)
 	}
-	for name, flag := range map[string]string{"history": "--history", "live": ""} {
+	for name, flag := range map[string]string{"history": "--history", "live": "--live"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := newShell(t)
@@ -31,7 +31,7 @@ func TestImportedHistoryTrainsWithoutAlerts(t *testing.T) {
 			startMessaging(s, "--shards", "2")
 			blockMerchant(s, "blocked")
 			minAlerts := 1
-			if flag == "" {
+			if name == "live" {
 				minAlerts += frauds
 			}
 			out := s.run(`granary import transactions tx.csv ` + flag + ` 2>&1
@@ -42,14 +42,14 @@ until granary tail fraud.alerts --from beginning --until-live -o json >alerts &&
   grep -q '"now"' alerts && (($(grep -c v1.Alert alerts) >= ` + fmt.Sprint(minAlerts) + `)); do sleep 0.1; done
 cat alerts`)
 			const drift = `granary grain query granary.monitor/fraud Status -o json`
-			alerts, warned := strings.Count(out, "granary.account.v1.Alert"), strings.Contains(out, "pass --history")
-			if flag == "" {
+			alerts := strings.Count(out, "granary.account.v1.Alert")
+			if name == "live" {
 				s.run(`until ` + drift + ` | grep '"count"'; do sleep 0.1; done`)
-				if alerts <= frauds || !warned {
-					t.Errorf("%d alerts, warned: %v; want more than %d and a warning", alerts, warned, frauds)
+				if alerts <= frauds {
+					t.Errorf("%d alerts; want more than %d", alerts, frauds)
 				}
-			} else if status := s.run(drift); alerts != 1 || warned || strings.Contains(status, `"count"`) {
-				t.Errorf("%d alerts, warned: %v, monitor: %s; want only the live charge's alert", alerts, warned, status)
+			} else if status := s.run(drift); alerts != 1 || strings.Contains(status, `"count"`) {
+				t.Errorf("%d alerts, monitor: %s; want only the live charge's alert", alerts, status)
 			}
 		})
 	}

@@ -155,7 +155,7 @@ func (c *sqlCluster) await(query, want string) {
 // load imports the lines as tx.csv, and waits for the events that they cause. Rows of an earlier call are skipped.
 func (c *sqlCluster) load(lines []string) {
 	must(c.t, os.WriteFile(filepath.Join(c.dir, "tx.csv"), []byte(strings.Join(lines, "\n")+"\n"), 0o600))
-	c.run("import", "transactions", "tx.csv")
+	c.run("import", "transactions", "tx.csv", "--live")
 	c.await("SELECT count(*) FROM merchant_seen", fmt.Sprint(len(lines)-1))
 }
 

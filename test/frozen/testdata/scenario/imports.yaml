@@ -2,7 +2,7 @@
 since: 0.2.0
 
 sealed:
-  - {run: "import transactions ${files}/transactions.csv"}
+  - {run: "import transactions ${files}/transactions.csv --live"}
   - run: import ratings ${files}/ratings.csv
 
 logged:
@@ -18,5 +18,5 @@ then:
     run: import events ${files}/views.csv --kind user --type Viewed --key visitor --map product=page
     want: {published: 0, alreadyImported: 3}
   - {when: later, run: "import ratings ${files}/ratings.csv", fails: "--force"}
-  - {run: "import transactions ${files}/transactions-more.csv", want: {refused: 0}}
+  - {run: "import transactions ${files}/transactions-more.csv --live", want: {refused: 0}}
   - {call: GrainService/Get, with: {grain: account/imported}, want: {state: {count: "7"}}}
