@@ -56,6 +56,7 @@ const checkoutOutage = `python3 - <<'EOF'
 import atexit, os, subprocess
 from datetime import timedelta
 from unittest import mock
+import checkout
 from checkout import *
 
 def now():
@@ -71,7 +72,10 @@ def used(card):
     features = app.features("card", card)
     return features["spent"] + features["overrides"]
 
-expect(decide(payment("no-card", None, 1)), "approve")
+expect([decide(payment(f"t{i}", "tester", 6000)) for i in range(4)], ["approve", "review", "review", "decline"])
+unsent[:] = [payment("no-card", None, 1)]  # catch_up drops it
+checkout.fallback = granary.Fallback(30000, payments=4)
+expect(decide(payment("no-card", None, 1)), "decline")
 expect(decide(payment("negative", "bob", -500)), "decline")
 expect(decide(payment("b1", "bob", 95000)), "review")
 expect(decide(payment("b2", "bob", 10000)), "approve")
@@ -97,7 +101,7 @@ expect(used("bob"), 104000)
 for wrong in payment("no-card", None, 1), payment("b1", "bob", 1):
     try:
         expect(decide(wrong), "an error")
-    except REFUSED:
+    except (granary.InvalidArgument, granary.AlreadyExists):
         expect(unsent, [])
 
 expect(decide(payment("e1", "eve", 1, days=400)), "approve")

@@ -37,6 +37,7 @@ from ._errors import (
     Unavailable,
 )
 from ._events import Event, Result, TopicMessage
+from ._fallback import Fallback
 from ._sql import Column, SqlWarning, Table
 
 __all__ = [
@@ -53,6 +54,7 @@ __all__ = [
     "Event",
     "Explanation",
     "FailedPrecondition",
+    "Fallback",
     "Features",
     "GranaryError",
     "Holdout",

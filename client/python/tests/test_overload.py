@@ -96,5 +96,6 @@ class OverloadedKeys(TestCase):
             exec(code, checkout)  # noqa: S102
         self.addCleanup(checkout["app"]._async._transport.close)
         for entity, outcome in outcomes.items():
-            self.assertEqual(checkout["decide"]({"id": entity, entity: f"a-{entity}", "cents": 100}), outcome)
+            payment = {"id": entity, "card": entity, "device": entity, "cents": 100}
+            self.assertEqual(checkout["decide"](payment), outcome)
         self.assertEqual([payment["id"] for payment in checkout["unsent"]], ["shop"])

@@ -20,6 +20,7 @@ export type { ConsumeOptions, Message, NackOptions } from './consumer.js';
 export { credentialsFromEnv, type Credentials } from './credentials.js';
 export * from './errors.js';
 export type { Event, Result, TopicMessage } from './events.js';
+export { Fallback, type FallbackOptions, type Payment } from './fallback.js';
 export type { Json, JsonObject } from './json.js';
 export type { CallOptions, WriteOptions } from './options.js';
 export type { Column, SqlParameters, SqlValue, Table } from './sql.js';
