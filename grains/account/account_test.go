@@ -224,6 +224,9 @@ func TestHashesStay(t *testing.T) {
 	if h := hash32("foobar"); h != 0xbf9cf968 {
 		t.Errorf("hash32 = %#x", h)
 	}
+	if h := chargeDetails(100, 1, "foobar"); h != 0x7b54f279 {
+		t.Errorf("chargeDetails = %#x", h)
+	}
 	if h := hash64("foobar"); h != 0x85944171f73967e8 {
 		t.Errorf("hash64 = %#x", h)
 	}

@@ -1,6 +1,7 @@
 package account
 
 import (
+	"errors"
 	"time"
 
 	"github.com/granary-dev/granary/grains"
@@ -47,7 +48,14 @@ func totalsOf(s *accountv1.Account) fraud.Totals {
 	return s.Currencies
 }
 
-func (g logic) charged(t *grains.Turn, s *accountv1.Account, e *accountv1.Charged) error {
+func charged(t *grains.Turn, s *accountv1.Account, e *accountv1.Charged) error {
+	return current.applyCharge(t, s, e, ledger.evictCharges)
+}
+
+// applyCharge counts a charge once. It calls evict before it drops the n oldest records.
+func (g logic) applyCharge(t *grains.Turn, s *accountv1.Account, e *accountv1.Charged,
+	evict func(l ledger, n int, now int64),
+) error {
 	tx, err := parse(t.EventTime(), s, e)
 	if err != nil {
 		return err
@@ -60,13 +68,22 @@ func (g logic) charged(t *grains.Turn, s *accountv1.Account, e *accountv1.Charge
 		return grains.Rejectf("transaction %q was already charged with other details: %d cents, currency %q, merchant %q",
 			e.TransactionId, c.cents(), tx.totals[c.currency()].Currency, l.merchant(c))
 	}
+	repeat, err := evicted{l.EvictedCharges}.check(tx.id, chargeDetails(tx.cents, tx.currency, tx.merchant), tx.at)
+	if err != nil && !(e.History && errors.Is(err, errTooOld)) { // an import finds its own repeats
+		return grains.Rejectf("transaction %q %v", e.TransactionId, err)
+	} else if repeat {
+		return nil
+	}
 
 	features := g.features(s, l, tx)
 	s.Score, s.Reasons = fraud.Signs(&features, uint32(g))
 	s.Ledger, s.Currencies = l.Ledger, tx.totals
 	addToTotals(s, tx)
 	addRecent(s, e, tx.at)
-	l.expire(tx.at)
+	if n, due := l.expiring(tx.at); due {
+		evict(l, n, tx.at)
+		l.drop(n)
+	}
 	l.dropAttempts(tx.id, tx.at)
 	if g == current {
 		l.widen()

@@ -17,16 +17,30 @@ var earlier = []grains.Logic[*accountv1.Account]{
 	{Version: 1, Handlers: handlers{grains.On(chargedV1), grains.On(labelledV1), grains.On(authorizeV1)}},
 	{Version: 2, Handlers: handlers{grains.On(chargedV2), grains.On(labelledV1), grains.On(authorizeV1)}},
 	{Version: 3, Handlers: handlers{
-		grains.On(v3.charged), grains.On(v3.labelledByTime), grains.On(authorizeV3), grains.On(refunded),
+		grains.On(v3.chargedV3), grains.On(v3.labelledByTime), grains.On(authorizeV3), grains.On(refundedV3),
 		fraud.OnSent(publishAlert),
 	}},
 	{Version: 4, Handlers: handlers{
-		grains.On(current.charged), grains.On(current.labelledByTime), grains.On(refunded),
+		grains.On(current.chargedV3), grains.On(current.labelledByTime), grains.On(refundedV3),
 		grains.OnRead(fraud.AuthorizeLookups, assess, authorize), fraud.OnSent(suspected),
+	}},
+	{Version: 5, Handlers: handlers{
+		grains.On(current.chargedV3), grains.On(labelled), grains.On(refundedV3),
+		grains.OnRead(fraud.AuthorizeLookups, assess, authorize), fraud.OnSent(suspected), grains.Query(profile),
 	}},
 }
 
 const v3 logic = 0
+
+// chargedV3 forgets the id of a charge together with its record.
+func (g logic) chargedV3(t *grains.Turn, s *accountv1.Account, e *accountv1.Charged) error {
+	return g.applyCharge(t, s, e, func(ledger, int, int64) {})
+}
+
+// refundedV3 forgets the id of a refund together with its record.
+func refundedV3(t *grains.Turn, s *accountv1.Account, e *accountv1.Refunded) error {
+	return applyRefund(t, s, e, func(ledger, *refund) {})
+}
 
 // labelledByTime gives an imported label the same rank as any other.
 func (g logic) labelledByTime(t *grains.Turn, s *accountv1.Account, e *accountv1.Labelled) error {

@@ -171,14 +171,18 @@ func (l ledger) add(tx transaction, features *feature.Vector) charge {
 	return l.charge(i)
 }
 
-// expire drops old charges and the merchants that only they refer to. An idle account keeps enough for its typical
-// amount.
-func (l ledger) expire(now int64) {
+// expiring returns the number of old charges, and whether it is time to drop them. An idle account keeps enough for its
+// typical amount.
+func (l ledger) expiring(now int64) (n int, due bool) {
 	full := l.len() >= maxCharges+maxCharges/8
 	if !full && (l.len() < typicalOf+expiryBatch || l.charge(max(expiryBatch, l.len()/8)).at() > now-retention) {
-		return
+		return 0, false
 	}
-	n := max(min(l.countUntil(now-retention), l.len()-typicalOf), l.len()-maxCharges)
+	return max(min(l.countUntil(now-retention), l.len()-typicalOf), l.len()-maxCharges), true
+}
+
+// drop removes the n oldest charges, and the merchants that only they refer to.
+func (l ledger) drop(n int) {
 	l.Ids, l.Charges = slices.Delete(l.Ids, 0, 8*n), slices.Delete(l.Charges, 0, n*l.chargeSize())
 	old := ledger{&accountv1.Ledger{Merchants: l.Merchants}}
 	l.Merchants = nil

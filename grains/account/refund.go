@@ -12,8 +12,12 @@ import (
 
 type refund = accountv1.Ledger_Refund
 
-// refunded counts a refund once and passes it to the merchant.
 func refunded(t *grains.Turn, s *accountv1.Account, e *accountv1.Refunded) error {
+	return applyRefund(t, s, e, ledger.evictRefund)
+}
+
+// applyRefund counts a refund once and passes it to the merchant. It calls evict before it drops the oldest record.
+func applyRefund(t *grains.Turn, s *accountv1.Account, e *accountv1.Refunded, evict func(ledger, *refund)) error {
 	l := ledgerOf(s)
 	c := l.find(hash64(e.TransactionId))
 	e, err := resolveRefund(s, l, c, e)
@@ -33,6 +37,12 @@ func refunded(t *grains.Turn, s *accountv1.Account, e *accountv1.Refunded) error
 		}
 		return grains.Rejectf("refund %q was already made with other details; use a new refund_id", e.RefundId)
 	}
+	repeat, err := evicted{l.EvictedRefunds}.check(r.Id, refundDetails(r), r.AtMicros)
+	if err != nil {
+		return grains.Rejectf("refund %q %v", e.RefundId, err)
+	} else if repeat {
+		return nil
+	}
 	if c != nil && r.Cents > l.refundable(r.Charge) {
 		return grains.Rejectf("amount_cents is %d, but only %d of transaction %q are left to refund",
 			r.Cents, l.refundable(r.Charge), e.TransactionId)
@@ -40,6 +50,9 @@ func refunded(t *grains.Turn, s *accountv1.Account, e *accountv1.Refunded) error
 
 	s.Ledger, s.Currencies = l.Ledger, totals
 	totals.Refund(currency, r.Cents)
+	if len(l.Refunds) == maxRefunds {
+		evict(l, l.Refunds[0])
+	}
 	l.Refunds = window.Put(l.Refunds, len(l.Refunds), r, maxRefunds)
 	t.Send("merchant/"+e.Merchant, e)
 	return nil

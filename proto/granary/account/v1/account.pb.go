@@ -53,7 +53,7 @@ const (
 	Reason_REASON_RULE Reason = 11
 	// The trained model's probability reached the review threshold.
 	Reason_REASON_MODEL Reason = 12
-	// The account has more charges in the last 24 hours than twice its daily mean.
+	// The account has more charges in the last 24 hours than twice its daily mean. Without earlier days, that mean is 0.
 	Reason_REASON_REPEATED_PAYMENTS Reason = 13
 )
 
@@ -955,9 +955,13 @@ type Ledger struct {
 	// Hashed ids of the latest 1,024 transactions in the review queue.
 	ReviewIds []uint64 `protobuf:"fixed64,10,rep,packed,name=review_ids,json=reviewIds,proto3" json:"review_ids,omitempty"`
 	// The keys of their cases.
-	ReviewKeys    []string `protobuf:"bytes,11,rep,name=review_keys,json=reviewKeys,proto3" json:"review_keys,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	ReviewKeys []string `protobuf:"bytes,11,rep,name=review_keys,json=reviewKeys,proto3" json:"review_keys,omitempty"`
+	// The charges that no longer have a record.
+	EvictedCharges *Ledger_Evicted `protobuf:"bytes,12,opt,name=evicted_charges,json=evictedCharges,proto3" json:"evicted_charges,omitempty"`
+	// The refunds that are no longer in refunds.
+	EvictedRefunds *Ledger_Evicted `protobuf:"bytes,13,opt,name=evicted_refunds,json=evictedRefunds,proto3" json:"evicted_refunds,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Ledger) Reset() {
@@ -1063,6 +1067,20 @@ func (x *Ledger) GetReviewIds() []uint64 {
 func (x *Ledger) GetReviewKeys() []string {
 	if x != nil {
 		return x.ReviewKeys
+	}
+	return nil
+}
+
+func (x *Ledger) GetEvictedCharges() *Ledger_Evicted {
+	if x != nil {
+		return x.EvictedCharges
+	}
+	return nil
+}
+
+func (x *Ledger) GetEvictedRefunds() *Ledger_Evicted {
+	if x != nil {
+		return x.EvictedRefunds
 	}
 	return nil
 }
@@ -1806,6 +1824,79 @@ func (x *Alert) GetDecision() *Decision {
 	return nil
 }
 
+// Evicted has enough of up to 16,384 transactions to recognize their repeats, in order of eviction.
+type Ledger_Evicted struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Hashed ids.
+	Ids []uint64 `protobuf:"fixed64,1,rep,packed,name=ids,proto3" json:"ids,omitempty"`
+	// Hashes of the values that a repeat must have.
+	Details []uint32 `protobuf:"fixed32,2,rep,packed,name=details,proto3" json:"details,omitempty"`
+	// Event times in Unix microseconds.
+	AtMicros []int64 `protobuf:"varint,3,rep,packed,name=at_micros,json=atMicros,proto3" json:"at_micros,omitempty"`
+	// Every transaction whose id is forgotten is dated before this time, in Unix microseconds.
+	HorizonMicros int64 `protobuf:"varint,4,opt,name=horizon_micros,json=horizonMicros,proto3" json:"horizon_micros,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Ledger_Evicted) Reset() {
+	*x = Ledger_Evicted{}
+	mi := &file_granary_account_v1_account_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Ledger_Evicted) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Ledger_Evicted) ProtoMessage() {}
+
+func (x *Ledger_Evicted) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_account_v1_account_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Ledger_Evicted.ProtoReflect.Descriptor instead.
+func (*Ledger_Evicted) Descriptor() ([]byte, []int) {
+	return file_granary_account_v1_account_proto_rawDescGZIP(), []int{6, 0}
+}
+
+func (x *Ledger_Evicted) GetIds() []uint64 {
+	if x != nil {
+		return x.Ids
+	}
+	return nil
+}
+
+func (x *Ledger_Evicted) GetDetails() []uint32 {
+	if x != nil {
+		return x.Details
+	}
+	return nil
+}
+
+func (x *Ledger_Evicted) GetAtMicros() []int64 {
+	if x != nil {
+		return x.AtMicros
+	}
+	return nil
+}
+
+func (x *Ledger_Evicted) GetHorizonMicros() int64 {
+	if x != nil {
+		return x.HorizonMicros
+	}
+	return 0
+}
+
 // Attempt is an authorization request that can be labelled.
 type Ledger_Attempt struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1825,7 +1916,7 @@ type Ledger_Attempt struct {
 
 func (x *Ledger_Attempt) Reset() {
 	*x = Ledger_Attempt{}
-	mi := &file_granary_account_v1_account_proto_msgTypes[15]
+	mi := &file_granary_account_v1_account_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1837,7 +1928,7 @@ func (x *Ledger_Attempt) String() string {
 func (*Ledger_Attempt) ProtoMessage() {}
 
 func (x *Ledger_Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_account_v1_account_proto_msgTypes[15]
+	mi := &file_granary_account_v1_account_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1850,7 +1941,7 @@ func (x *Ledger_Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ledger_Attempt.ProtoReflect.Descriptor instead.
 func (*Ledger_Attempt) Descriptor() ([]byte, []int) {
-	return file_granary_account_v1_account_proto_rawDescGZIP(), []int{6, 0}
+	return file_granary_account_v1_account_proto_rawDescGZIP(), []int{6, 1}
 }
 
 func (x *Ledger_Attempt) GetId() uint64 {
@@ -1911,7 +2002,7 @@ type Ledger_Dispute struct {
 
 func (x *Ledger_Dispute) Reset() {
 	*x = Ledger_Dispute{}
-	mi := &file_granary_account_v1_account_proto_msgTypes[16]
+	mi := &file_granary_account_v1_account_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1923,7 +2014,7 @@ func (x *Ledger_Dispute) String() string {
 func (*Ledger_Dispute) ProtoMessage() {}
 
 func (x *Ledger_Dispute) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_account_v1_account_proto_msgTypes[16]
+	mi := &file_granary_account_v1_account_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1936,7 +2027,7 @@ func (x *Ledger_Dispute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ledger_Dispute.ProtoReflect.Descriptor instead.
 func (*Ledger_Dispute) Descriptor() ([]byte, []int) {
-	return file_granary_account_v1_account_proto_rawDescGZIP(), []int{6, 1}
+	return file_granary_account_v1_account_proto_rawDescGZIP(), []int{6, 2}
 }
 
 func (x *Ledger_Dispute) GetId() uint64 {
@@ -2005,7 +2096,7 @@ type Ledger_Refund struct {
 
 func (x *Ledger_Refund) Reset() {
 	*x = Ledger_Refund{}
-	mi := &file_granary_account_v1_account_proto_msgTypes[17]
+	mi := &file_granary_account_v1_account_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2017,7 +2108,7 @@ func (x *Ledger_Refund) String() string {
 func (*Ledger_Refund) ProtoMessage() {}
 
 func (x *Ledger_Refund) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_account_v1_account_proto_msgTypes[17]
+	mi := &file_granary_account_v1_account_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2030,7 +2121,7 @@ func (x *Ledger_Refund) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ledger_Refund.ProtoReflect.Descriptor instead.
 func (*Ledger_Refund) Descriptor() ([]byte, []int) {
-	return file_granary_account_v1_account_proto_rawDescGZIP(), []int{6, 2}
+	return file_granary_account_v1_account_proto_rawDescGZIP(), []int{6, 3}
 }
 
 func (x *Ledger_Refund) GetId() uint64 {
@@ -2141,7 +2232,7 @@ const file_granary_account_v1_account_proto_rawDesc = "" +
 	"\x05cents\x18\x03 \x01(\x03R\x05cents\x12!\n" +
 	"\frefund_count\x18\x04 \x01(\x04R\vrefundCount\x12%\n" +
 	"\x0erefunded_cents\x18\x05 \x01(\x03R\rrefundedCents\x12\x1b\n" +
-	"\tmax_cents\x18\x06 \x01(\x03R\bmaxCents\"\x80\a\n" +
+	"\tmax_cents\x18\x06 \x01(\x03R\bmaxCents\"\x95\t\n" +
 	"\x06Ledger\x12\x18\n" +
 	"\acharges\x18\x01 \x01(\fR\acharges\x12\x1c\n" +
 	"\tmerchants\x18\x02 \x01(\fR\tmerchants\x12\x10\n" +
@@ -2158,7 +2249,14 @@ const file_granary_account_v1_account_proto_rawDesc = "" +
 	"review_ids\x18\n" +
 	" \x03(\x06R\treviewIds\x12\x1f\n" +
 	"\vreview_keys\x18\v \x03(\tR\n" +
-	"reviewKeys\x1a\x8c\x01\n" +
+	"reviewKeys\x12K\n" +
+	"\x0fevicted_charges\x18\f \x01(\v2\".granary.account.v1.Ledger.EvictedR\x0eevictedCharges\x12K\n" +
+	"\x0fevicted_refunds\x18\r \x01(\v2\".granary.account.v1.Ledger.EvictedR\x0eevictedRefunds\x1ay\n" +
+	"\aEvicted\x12\x10\n" +
+	"\x03ids\x18\x01 \x03(\x06R\x03ids\x12\x18\n" +
+	"\adetails\x18\x02 \x03(\aR\adetails\x12\x1b\n" +
+	"\tat_micros\x18\x03 \x03(\x03R\batMicros\x12%\n" +
+	"\x0ehorizon_micros\x18\x04 \x01(\x03R\rhorizonMicros\x1a\x8c\x01\n" +
 	"\aAttempt\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x1a\n" +
 	"\bmerchant\x18\x02 \x01(\tR\bmerchant\x12\x1b\n" +
@@ -2278,7 +2376,7 @@ func file_granary_account_v1_account_proto_rawDescGZIP() []byte {
 }
 
 var file_granary_account_v1_account_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_granary_account_v1_account_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
+var file_granary_account_v1_account_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_granary_account_v1_account_proto_goTypes = []any{
 	(Reason)(0),            // 0: granary.account.v1.Reason
 	(Outcome)(0),           // 1: granary.account.v1.Outcome
@@ -2297,33 +2395,36 @@ var file_granary_account_v1_account_proto_goTypes = []any{
 	(*Window)(nil),         // 14: granary.account.v1.Window
 	(*Suspected)(nil),      // 15: granary.account.v1.Suspected
 	(*Alert)(nil),          // 16: granary.account.v1.Alert
-	(*Ledger_Attempt)(nil), // 17: granary.account.v1.Ledger.Attempt
-	(*Ledger_Dispute)(nil), // 18: granary.account.v1.Ledger.Dispute
-	(*Ledger_Refund)(nil),  // 19: granary.account.v1.Ledger.Refund
+	(*Ledger_Evicted)(nil), // 17: granary.account.v1.Ledger.Evicted
+	(*Ledger_Attempt)(nil), // 18: granary.account.v1.Ledger.Attempt
+	(*Ledger_Dispute)(nil), // 19: granary.account.v1.Ledger.Dispute
+	(*Ledger_Refund)(nil),  // 20: granary.account.v1.Ledger.Refund
 }
 var file_granary_account_v1_account_proto_depIdxs = []int32{
 	0,  // 0: granary.account.v1.Account.reasons:type_name -> granary.account.v1.Reason
 	7,  // 1: granary.account.v1.Account.currencies:type_name -> granary.account.v1.CurrencyTotal
 	8,  // 2: granary.account.v1.Account.ledger:type_name -> granary.account.v1.Ledger
-	18, // 3: granary.account.v1.Ledger.disputes:type_name -> granary.account.v1.Ledger.Dispute
-	19, // 4: granary.account.v1.Ledger.refunds:type_name -> granary.account.v1.Ledger.Refund
-	17, // 5: granary.account.v1.Ledger.attempts:type_name -> granary.account.v1.Ledger.Attempt
-	0,  // 6: granary.account.v1.Decision.reasons:type_name -> granary.account.v1.Reason
-	1,  // 7: granary.account.v1.Decision.outcome:type_name -> granary.account.v1.Outcome
-	5,  // 8: granary.account.v1.Decision.contributions:type_name -> granary.account.v1.Contribution
-	10, // 9: granary.account.v1.Decided.decision:type_name -> granary.account.v1.Decision
-	14, // 10: granary.account.v1.ProfileReply.day:type_name -> granary.account.v1.Window
-	14, // 11: granary.account.v1.ProfileReply.week:type_name -> granary.account.v1.Window
-	14, // 12: granary.account.v1.ProfileReply.month:type_name -> granary.account.v1.Window
-	7,  // 13: granary.account.v1.ProfileReply.currencies:type_name -> granary.account.v1.CurrencyTotal
-	16, // 14: granary.account.v1.Suspected.alert:type_name -> granary.account.v1.Alert
-	0,  // 15: granary.account.v1.Alert.reasons:type_name -> granary.account.v1.Reason
-	10, // 16: granary.account.v1.Alert.decision:type_name -> granary.account.v1.Decision
-	17, // [17:17] is the sub-list for method output_type
-	17, // [17:17] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	19, // 3: granary.account.v1.Ledger.disputes:type_name -> granary.account.v1.Ledger.Dispute
+	20, // 4: granary.account.v1.Ledger.refunds:type_name -> granary.account.v1.Ledger.Refund
+	18, // 5: granary.account.v1.Ledger.attempts:type_name -> granary.account.v1.Ledger.Attempt
+	17, // 6: granary.account.v1.Ledger.evicted_charges:type_name -> granary.account.v1.Ledger.Evicted
+	17, // 7: granary.account.v1.Ledger.evicted_refunds:type_name -> granary.account.v1.Ledger.Evicted
+	0,  // 8: granary.account.v1.Decision.reasons:type_name -> granary.account.v1.Reason
+	1,  // 9: granary.account.v1.Decision.outcome:type_name -> granary.account.v1.Outcome
+	5,  // 10: granary.account.v1.Decision.contributions:type_name -> granary.account.v1.Contribution
+	10, // 11: granary.account.v1.Decided.decision:type_name -> granary.account.v1.Decision
+	14, // 12: granary.account.v1.ProfileReply.day:type_name -> granary.account.v1.Window
+	14, // 13: granary.account.v1.ProfileReply.week:type_name -> granary.account.v1.Window
+	14, // 14: granary.account.v1.ProfileReply.month:type_name -> granary.account.v1.Window
+	7,  // 15: granary.account.v1.ProfileReply.currencies:type_name -> granary.account.v1.CurrencyTotal
+	16, // 16: granary.account.v1.Suspected.alert:type_name -> granary.account.v1.Alert
+	0,  // 17: granary.account.v1.Alert.reasons:type_name -> granary.account.v1.Reason
+	10, // 18: granary.account.v1.Alert.decision:type_name -> granary.account.v1.Decision
+	19, // [19:19] is the sub-list for method output_type
+	19, // [19:19] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_granary_account_v1_account_proto_init() }
@@ -2338,7 +2439,7 @@ func file_granary_account_v1_account_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_account_v1_account_proto_rawDesc), len(file_granary_account_v1_account_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   18,
+			NumMessages:   19,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -671,6 +671,78 @@ func (m *CurrencyTotal) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	return len(dAtA) - i, nil
 }
 
+func (m *Ledger_Evicted) MarshalVT() (dAtA []byte, err error) {
+	if m == nil {
+		return nil, nil
+	}
+	size := m.SizeVT()
+	dAtA = make([]byte, size)
+	n, err := m.MarshalToSizedBufferVT(dAtA[:size])
+	if err != nil {
+		return nil, err
+	}
+	return dAtA[:n], nil
+}
+
+func (m *Ledger_Evicted) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
+	if m == nil {
+		return 0, nil
+	}
+	i := len(dAtA)
+	_ = i
+	var l int
+	_ = l
+	if m.unknownFields != nil {
+		i -= len(m.unknownFields)
+		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.HorizonMicros != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.HorizonMicros))
+		i--
+		dAtA[i] = 0x20
+	}
+	if len(m.AtMicros) > 0 {
+		var pksize2 int
+		for _, num := range m.AtMicros {
+			pksize2 += protohelpers.SizeOfVarint(uint64(num))
+		}
+		i -= pksize2
+		j1 := i
+		for _, num1 := range m.AtMicros {
+			num := uint64(num1)
+			for num >= 1<<7 {
+				dAtA[j1] = uint8(uint64(num)&0x7f | 0x80)
+				num >>= 7
+				j1++
+			}
+			dAtA[j1] = uint8(num)
+			j1++
+		}
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(pksize2))
+		i--
+		dAtA[i] = 0x1a
+	}
+	if len(m.Details) > 0 {
+		for iNdEx := len(m.Details) - 1; iNdEx >= 0; iNdEx-- {
+			i -= 4
+			binary.LittleEndian.PutUint32(dAtA[i:], uint32(m.Details[iNdEx]))
+		}
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.Details)*4))
+		i--
+		dAtA[i] = 0x12
+	}
+	if len(m.Ids) > 0 {
+		for iNdEx := len(m.Ids) - 1; iNdEx >= 0; iNdEx-- {
+			i -= 8
+			binary.LittleEndian.PutUint64(dAtA[i:], uint64(m.Ids[iNdEx]))
+		}
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.Ids)*8))
+		i--
+		dAtA[i] = 0xa
+	}
+	return len(dAtA) - i, nil
+}
+
 func (m *Ledger_Attempt) MarshalVT() (dAtA []byte, err error) {
 	if m == nil {
 		return nil, nil
@@ -873,6 +945,26 @@ func (m *Ledger) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.EvictedRefunds != nil {
+		size, err := m.EvictedRefunds.MarshalToSizedBufferVT(dAtA[:i])
+		if err != nil {
+			return 0, err
+		}
+		i -= size
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(size))
+		i--
+		dAtA[i] = 0x6a
+	}
+	if m.EvictedCharges != nil {
+		size, err := m.EvictedCharges.MarshalToSizedBufferVT(dAtA[:i])
+		if err != nil {
+			return 0, err
+		}
+		i -= size
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(size))
+		i--
+		dAtA[i] = 0x62
 	}
 	if len(m.ReviewKeys) > 0 {
 		for iNdEx := len(m.ReviewKeys) - 1; iNdEx >= 0; iNdEx-- {
@@ -1850,6 +1942,32 @@ func (m *CurrencyTotal) SizeVT() (n int) {
 	return n
 }
 
+func (m *Ledger_Evicted) SizeVT() (n int) {
+	if m == nil {
+		return 0
+	}
+	var l int
+	_ = l
+	if len(m.Ids) > 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(len(m.Ids)*8)) + len(m.Ids)*8
+	}
+	if len(m.Details) > 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(len(m.Details)*4)) + len(m.Details)*4
+	}
+	if len(m.AtMicros) > 0 {
+		l = 0
+		for _, e := range m.AtMicros {
+			l += protohelpers.SizeOfVarint(uint64(e))
+		}
+		n += 1 + protohelpers.SizeOfVarint(uint64(l)) + l
+	}
+	if m.HorizonMicros != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.HorizonMicros))
+	}
+	n += len(m.unknownFields)
+	return n
+}
+
 func (m *Ledger_Attempt) SizeVT() (n int) {
 	if m == nil {
 		return 0
@@ -1988,6 +2106,14 @@ func (m *Ledger) SizeVT() (n int) {
 			l = len(s)
 			n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 		}
+	}
+	if m.EvictedCharges != nil {
+		l = m.EvictedCharges.SizeVT()
+		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if m.EvictedRefunds != nil {
+		l = m.EvictedRefunds.SizeVT()
+		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -2952,6 +3078,132 @@ func (m *CurrencyTotal) UnmarshalVT(dAtA []byte) (err error) {
 	}
 	return nil
 }
+func (m *Ledger_Evicted) UnmarshalVT(dAtA []byte) (err error) {
+	l := len(dAtA)
+	iNdEx := 0
+	for iNdEx < l {
+		preIndex := iNdEx
+		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "Ledger_Evicted")
+		if err != nil {
+			return err
+		}
+		iNdEx = next
+		switch fieldNum {
+		case 1:
+			if wireType == 1 {
+				var v uint64
+				if (iNdEx + 8) > l {
+					return io.ErrUnexpectedEOF
+				}
+				v = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
+				iNdEx += 8
+				m.Ids = append(m.Ids, v)
+			} else if wireType == 2 {
+				var postIndex int
+				if iNdEx, postIndex, err = decode.Delimited(dAtA, iNdEx); err != nil {
+					return err
+				}
+				var elementCount int
+				elementCount = (postIndex - iNdEx) / 8
+				if elementCount != 0 && len(m.Ids) == 0 {
+					m.Ids = make([]uint64, 0, elementCount)
+				}
+				for iNdEx < postIndex {
+					var v uint64
+					if (iNdEx + 8) > l {
+						return io.ErrUnexpectedEOF
+					}
+					v = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
+					iNdEx += 8
+					m.Ids = append(m.Ids, v)
+				}
+			} else {
+				return decode.WrongType(wireType, "Ids")
+			}
+		case 2:
+			if wireType == 5 {
+				var v uint32
+				if (iNdEx + 4) > l {
+					return io.ErrUnexpectedEOF
+				}
+				v = uint32(binary.LittleEndian.Uint32(dAtA[iNdEx:]))
+				iNdEx += 4
+				m.Details = append(m.Details, v)
+			} else if wireType == 2 {
+				var postIndex int
+				if iNdEx, postIndex, err = decode.Delimited(dAtA, iNdEx); err != nil {
+					return err
+				}
+				var elementCount int
+				elementCount = (postIndex - iNdEx) / 4
+				if elementCount != 0 && len(m.Details) == 0 {
+					m.Details = make([]uint32, 0, elementCount)
+				}
+				for iNdEx < postIndex {
+					var v uint32
+					if (iNdEx + 4) > l {
+						return io.ErrUnexpectedEOF
+					}
+					v = uint32(binary.LittleEndian.Uint32(dAtA[iNdEx:]))
+					iNdEx += 4
+					m.Details = append(m.Details, v)
+				}
+			} else {
+				return decode.WrongType(wireType, "Details")
+			}
+		case 3:
+			if wireType == 0 {
+				var v int64
+				var varint uint64
+				if varint, iNdEx, err = decode.Varint(dAtA, iNdEx); err != nil {
+					return err
+				}
+				v = int64(varint)
+				m.AtMicros = append(m.AtMicros, v)
+			} else if wireType == 2 {
+				var postIndex int
+				if iNdEx, postIndex, err = decode.Delimited(dAtA, iNdEx); err != nil {
+					return err
+				}
+				var elementCount int
+				var count int
+				for _, integer := range dAtA[iNdEx:postIndex] {
+					if integer < 128 {
+						count++
+					}
+				}
+				elementCount = count
+				if elementCount != 0 && len(m.AtMicros) == 0 {
+					m.AtMicros = make([]int64, 0, elementCount)
+				}
+				for iNdEx < postIndex {
+					var v int64
+					var varint uint64
+					if varint, iNdEx, err = decode.Varint(dAtA, iNdEx); err != nil {
+						return err
+					}
+					v = int64(varint)
+					m.AtMicros = append(m.AtMicros, v)
+				}
+			} else {
+				return decode.WrongType(wireType, "AtMicros")
+			}
+		case 4:
+			if m.HorizonMicros, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "HorizonMicros"); err != nil {
+				return err
+			}
+		default:
+			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
+				return err
+			}
+		}
+	}
+
+	if iNdEx > l {
+		return io.ErrUnexpectedEOF
+	}
+	return nil
+}
 func (m *Ledger_Attempt) UnmarshalVT(dAtA []byte) (err error) {
 	l := len(dAtA)
 	iNdEx := 0
@@ -3314,6 +3566,30 @@ func (m *Ledger) UnmarshalVT(dAtA []byte) (err error) {
 				return err
 			}
 			m.ReviewKeys = append(m.ReviewKeys, string(dAtA[iNdEx:postIndex]))
+			iNdEx = postIndex
+		case 12:
+			var postIndex int
+			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "EvictedCharges"); err != nil {
+				return err
+			}
+			if m.EvictedCharges == nil {
+				m.EvictedCharges = &Ledger_Evicted{}
+			}
+			if err := m.EvictedCharges.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
+		case 13:
+			var postIndex int
+			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "EvictedRefunds"); err != nil {
+				return err
+			}
+			if m.EvictedRefunds == nil {
+				m.EvictedRefunds = &Ledger_Evicted{}
+			}
+			if err := m.EvictedRefunds.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
 			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
@@ -3886,6 +4162,8 @@ func (m *Contribution) UnmarshalVTUnsafe(data []byte) error { return m.Unmarshal
 func (m *Account) UnmarshalVTUnsafe(data []byte) error { return m.UnmarshalVT(data) }
 
 func (m *CurrencyTotal) UnmarshalVTUnsafe(data []byte) error { return m.UnmarshalVT(data) }
+
+func (m *Ledger_Evicted) UnmarshalVTUnsafe(data []byte) error { return m.UnmarshalVT(data) }
 
 func (m *Ledger_Attempt) UnmarshalVTUnsafe(data []byte) error { return m.UnmarshalVT(data) }
 
