@@ -1,14 +1,12 @@
 package fraudclient
 
 import (
-	"fmt"
-
 	"github.com/granary-dev/granary/cli"
 	"github.com/granary-dev/granary/grains/account/fraud"
 	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
 )
 
-// LoadPolicy reads a policy from a file, or from standard input for "-", and prints its warnings.
+// LoadPolicy reads a policy from a file, or from standard input for "-".
 func LoadPolicy(a *cli.App, path string) (*fraudv1.Policy, error) {
 	in, err := a.Open(path)
 	if err != nil {
@@ -19,12 +17,9 @@ func LoadPolicy(a *cli.App, path string) (*fraudv1.Policy, error) {
 	if path == "-" {
 		name = "standard input"
 	}
-	policy, warnings, err := fraud.ReadPolicy(in)
+	policy, err := fraud.ReadPolicy(in)
 	if err != nil {
 		return nil, cli.Fail("granary fraud policy apply --help lists the keys and features", "%s: %w", name, err)
-	}
-	for _, warning := range warnings {
-		fmt.Fprintf(a.Err, "warning: %s: %s\n", name, warning)
 	}
 	return policy, nil
 }

@@ -65,8 +65,8 @@ func getPolicyFile(_ *grains.View, s *fraudv1.ActivePolicy, _ *fraudv1.GetPolicy
 
 func checkPolicyFile(_ *grains.View, _ *fraudv1.ActivePolicy, q *fraudv1.CheckPolicyFile,
 ) (*fraudv1.CheckedPolicy, error) {
-	p, warnings, err := ReadPolicy(strings.NewReader(q.Source))
-	checked := &fraudv1.CheckedPolicy{Policy: p, Warnings: warnings}
+	p, err := ReadPolicy(strings.NewReader(q.Source))
+	checked := &fraudv1.CheckedPolicy{Policy: p}
 	if err != nil {
 		checked.Error = strings.ToValidUTF8(err.Error(), "\uFFFD")
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -19,32 +20,32 @@ import (
 )
 
 // ReadPolicy parses and validates a policy in YAML or JSON. It walks the syntax tree itself, so that errors have
-// positions and an unquoted key such as 007 keeps its spelling. The warnings name entries that probably never match.
-func ReadPolicy(r io.Reader) (_ *fraudv1.Policy, warnings []string, _ error) {
+// positions and an unquoted key such as 007 keeps its spelling.
+func ReadPolicy(r io.Reader) (*fraudv1.Policy, error) {
 	text, err := readPolicyText(r)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	policy, warnings, err := readPolicy(text)
-	return policy, warnings, spelling.WithInvisible(err, text)
+	policy, err := readPolicy(text)
+	return policy, spelling.WithInvisible(err, text)
 }
 
-func readPolicy(text string) (_ *fraudv1.Policy, warnings []string, _ error) {
+func readPolicy(text string) (*fraudv1.Policy, error) {
 	document, err := parsePolicy(text)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	if err := rule.CheckTotal(conditionsOf(document)); err != nil { // before readMessage compiles them
-		return nil, nil, err
+		return nil, err
 	}
 	policy := &fraudv1.Policy{Rules: DefaultRules()}
 	if err := readMessage(document.Content[0], policy.ProtoReflect()); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	if _, err := CompletePolicy(policy); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	return policy, warningsOf(document, ""), nil
+	return policy, nil
 }
 
 func conditionsOf(document *yaml.Node) (conditions []string) {
@@ -136,6 +137,11 @@ func readField(n *yaml.Node, m protoreflect.Message, field protoreflect.FieldDes
 	return nil
 }
 
+// notAComment matches a comment that is probably the rest of a value, as in STORE #12.
+var notAComment = regexp.MustCompile(`^#([^\s#]|\s*\d+\s*$)`)
+
+func mayBeCut(n *yaml.Node) bool { return n.Style == 0 && notAComment.MatchString(n.LineComment) }
+
 func readScalar(n *yaml.Node, field protoreflect.FieldDescriptor) (protoreflect.Value, error) {
 	want := "a single value, in quotes if it starts with !, [ or {"
 	switch kind := field.Kind(); {
@@ -145,12 +151,18 @@ func readScalar(n *yaml.Node, field protoreflect.FieldDescriptor) (protoreflect.
 			return protoreflect.Value{}, errorAt(n, "%w", err)
 		}
 		if _, err := Rules.Compile(n.Value); err != nil {
-			if n.Style == 0 && notAComment.MatchString(n.LineComment) {
+			if mayBeCut(n) {
 				err = fmt.Errorf("%w; # starts a comment, so put the whole condition in single quotes", err)
 			}
 			return protoreflect.Value{}, errorAt(n, "bad condition, at its %w", err)
 		}
-		fallthrough
+		if err := checkMatches(n.Value); err != nil {
+			return protoreflect.Value{}, errorAt(n, "%w", err)
+		}
+		return protoreflect.ValueOfString(n.Value), nil
+	case kind == protoreflect.StringKind && mayBeCut(n):
+		return protoreflect.Value{}, errorAt(n, "%.64q is a comment, so the value would be %.64q; put the value in quotes, "+
+			"with that text if it belongs to it", n.LineComment, n.Value)
 	case kind == protoreflect.StringKind:
 		return protoreflect.ValueOfString(n.Value), nil
 	case kind == protoreflect.DoubleKind:

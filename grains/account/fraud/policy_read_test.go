@@ -2,7 +2,6 @@ package fraud
 
 import (
 	"bytes"
-	"slices"
 	"strings"
 	"testing"
 
@@ -36,7 +35,7 @@ func TestReadPolicy(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, text := range []string{validPolicy, json, "\ufeff" + strings.ReplaceAll(validPolicy, "\n", "\r\n")} {
-		if got, _, err := ReadPolicy(strings.NewReader(text)); err != nil || !proto.Equal(got, &want) {
+		if got, err := ReadPolicy(strings.NewReader(text)); err != nil || !proto.Equal(got, &want) {
 			t.Errorf("%s\ngot %v, %v", text, got, err)
 		}
 	}
@@ -52,7 +51,7 @@ func TestPolicyWithoutRulesKeepsDefaultRules(t *testing.T) {
 		"blocked_accounts: [a]": {Rules: defaults, BlockedAccounts: []string{"a"}},
 		"rules: []":             {},
 	} {
-		if got, _, err := ReadPolicy(strings.NewReader(text)); err != nil || !proto.Equal(got, want) {
+		if got, err := ReadPolicy(strings.NewReader(text)); err != nil || !proto.Equal(got, want) {
 			t.Errorf("%s: got %v, %v", text, got, err)
 		}
 	}
@@ -66,7 +65,7 @@ func inUTF16(text string) string {
 func TestPolicySpellings(t *testing.T) {
 	const json = `{"maturityDays": 7.0, "blockedAccounts": ["a\/b", "c\\/d", "\ud83d\ude00"]}`
 	for _, text := range []string{json, inUTF16(json), "```json\n" + json + "\n```\n"} {
-		got, _, err := ReadPolicy(strings.NewReader(text))
+		got, err := ReadPolicy(strings.NewReader(text))
 		if err != nil || got.GetMaturityDays() != 7 || strings.Join(got.GetBlockedAccounts(), " ") != `a/b c\/d 😀` {
 			t.Errorf("%q: got %v, %v", text, got, err)
 		}
@@ -84,6 +83,9 @@ func TestBadPolicy(t *testing.T) {
 		{"rules:\n- when: '" + strings.Repeat("{1:", 33) + "'", "line 2, column 9: brackets are nested more than 32"},
 		{"blocked_accounts: [&a " + strings.Repeat("x", 500) + strings.Repeat(",*a", 3000) + "]", "aliases expand"},
 		{"rules:\n- when: merchant == \"STORE #1\"", "# starts a comment"},
+		{"blocked_merchants:\n- TEA ROOM #7", `line 2, column 3: "#7" is a comment, so the value would be "TEA ROOM"`},
+		{"blocked_merchants:\n- KIOSK # 12", "is a comment"},
+		{"rules:\n- when: currency == \"gbp\"", `line 2, column 9: currency is never "gbp"`},
 		{"rules: []\ntreshold: 1", `line 2, column 1: unknown key "treshold"`},
 		{`{"rules": [{"if": ""}]}`, `line 1, column 13: unknown key "if"`},
 		{"maturity_days: 1\nmaturityDays: 2", "line 2, column 1: maturityDays appears twice"},
@@ -100,27 +102,20 @@ func TestBadPolicy(t *testing.T) {
 		{"rules:\n- when: !largest_amount", "in quotes"},
 		{"rules:\n- name: a\n  outcome: review\n  when: ! largest_amount", "in quotes"},
 	} {
-		if _, _, err := ReadPolicy(strings.NewReader(c[0])); err == nil || !strings.Contains(err.Error(), c[1]) {
+		if _, err := ReadPolicy(strings.NewReader(c[0])); err == nil || !strings.Contains(err.Error(), c[1]) {
 			t.Errorf("%q: got %v, want %q", c[0], err, c[1])
 		}
 	}
 }
 
-func TestPolicyWarnings(t *testing.T) {
+func TestPlainCommentsAreAllowed(t *testing.T) {
 	const text = `maturity_days: 7 #days
 blocked_merchants:
-  - TEA ROOM #7
-  - KIOSK # 12
   - "BAKERY #3" #quoted
   - GARAGE # since March
-rules:
-  - name: pounds
-    when: currency == "gbp"
-    outcome: review
 `
-	want := []string{`line 3: "#7" is a comment, so the value is "TEA ROOM"`, "line 4: ", `line 9: "gbp" never matches`}
-	if _, got, err := ReadPolicy(strings.NewReader(text)); err != nil || !slices.EqualFunc(got, want, strings.HasPrefix) {
-		t.Errorf("got %q, %v", got, err)
+	if _, err := ReadPolicy(strings.NewReader(text)); err != nil {
+		t.Error(err)
 	}
 }
 
@@ -128,7 +123,7 @@ func FuzzPolicyRoundTrip(f *testing.F) {
 	f.Add(validPolicy)
 	f.Add(`{"allowedAccounts": ["null", "a: b", " #", "<<"]}`)
 	f.Fuzz(func(t *testing.T, text string) {
-		policy, _, err := ReadPolicy(strings.NewReader(text))
+		policy, err := ReadPolicy(strings.NewReader(text))
 		if err != nil {
 			return
 		}
@@ -136,7 +131,7 @@ func FuzzPolicyRoundTrip(f *testing.F) {
 		if err := WritePolicy(&shown, &fraudv1.ActivePolicy{Policy: policy}); err != nil {
 			t.Fatal(err)
 		}
-		if again, _, err := ReadPolicy(&shown); err != nil || !proto.Equal(policy, again) {
+		if again, err := ReadPolicy(&shown); err != nil || !proto.Equal(policy, again) {
 			t.Fatalf("%v became %v, %v", policy, again, err)
 		}
 	})
@@ -144,7 +139,7 @@ func FuzzPolicyRoundTrip(f *testing.F) {
 
 func TestOversizedRulesAreRefusedBeforeTheyAreCompiled(t *testing.T) {
 	text := "rules:\n" + strings.Repeat("- when: misspelled in ["+strings.Repeat("1,", 1000)+"1]\n", 30)
-	if _, _, err := ReadPolicy(strings.NewReader(text)); err == nil || !strings.Contains(err.Error(), "symbols in all") {
+	if _, err := ReadPolicy(strings.NewReader(text)); err == nil || !strings.Contains(err.Error(), "symbols in all") {
 		t.Error(err)
 	}
 }

@@ -59,15 +59,15 @@ func TestPolicyIsEditedAsAFile(t *testing.T) {
 		return query(&fraudv1.CheckPolicyFile{Source: edited}).(*fraudv1.CheckedPolicy)
 	}
 	b.want("error", "true", strings.HasPrefix(edit("nothing > 1").Error, "line 10, column 11: "))
-	checked := edit(`currency == "eur"`)
-	b.want("warnings", "1", len(checked.Warnings))
+	b.want("no match", "true", strings.Contains(edit(`currency == "eur"`).Error, "in capitals"))
+	checked := edit(`currency == "EUR"`)
 
 	replace := &fraudv1.ReplacePolicy{Policy: checked.Policy}
 	b.send(fraud.PolicyGrain, 0, replace)
 	b.rejects(fraud.PolicyGrain, replace, "at version 1, not 0")
 	b.rejects(fraud.PolicyGrain, &fraudv1.ReplacePolicy{ExpectedVersion: 1}, "missing")
 	file := query(&fraudv1.GetPolicyFile{}).(*fraudv1.PolicyFile)
-	b.want("applied", "1 true", file.Version, strings.Contains(file.Source, `currency == "eur"`))
+	b.want("applied", "1 true", file.Version, strings.Contains(file.Source, `currency == "EUR"`))
 }
 
 var (

@@ -1,6 +1,7 @@
 package fraud
 
 import (
+	"errors"
 	"fmt"
 	"regexp"
 	"strings"
@@ -82,24 +83,22 @@ var (
 	currencyPart = regexp.MustCompile(`^[A-Z]{0,3}$`)
 )
 
-// Warnings describes the comparisons of a valid condition with values that a variable never has.
-func Warnings(condition string) (warnings []string) {
+// checkMatches refuses a valid condition that misses the payments which it seems to describe.
+func checkMatches(condition string) (err error) {
 	check := func(variable, value ast.Expr, currency *regexp.Regexp) {
 		text, ok := value.AsLiteral().(types.String)
 		switch name := variable.AsIdent(); {
 		case !ok:
 		case name == "currency" && !currency.MatchString(string(text)):
-			warnings = append(warnings, fmt.Sprintf("%.64q never matches currency, which is a three-letter code "+
-				"in capitals, such as \"EUR\"", text))
+			err = fmt.Errorf("currency is never %.64q; write a three-letter code in capitals, such as \"EUR\"", text)
 		case (name == "account" || name == "merchant") && strings.HasPrefix(string(text), name+"/"):
-			warnings = append(warnings, fmt.Sprintf("%s is a key without the kind; remove %q from %.64q",
-				name, name+"/", text))
+			err = fmt.Errorf("%s is a key without the kind; remove %q from %.64q", name, name+"/", text)
 		}
 	}
 	Rules.Visit(condition, func(e ast.Expr) {
 		if e.AsIdent() == feature.All[feature.NewMerchant].Name {
-			warnings = append(warnings, "new_merchant is false for an account's first five charges; "+
-				"first_at_merchant covers those too")
+			err = errors.New("new_merchant is false for an account's first five charges; write first_at_merchant, " +
+				"and add charges_30d >= 5 if the rule should spare new accounts")
 		}
 		call := e.AsCall()
 		switch args := call.Args(); call.FunctionName() {
@@ -116,5 +115,5 @@ func Warnings(condition string) (warnings []string) {
 			}
 		}
 	})
-	return warnings
+	return err
 }

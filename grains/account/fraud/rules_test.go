@@ -1,30 +1,29 @@
 package fraud
 
 import (
-	"slices"
 	"testing"
 
 	"github.com/granary-dev/granary/grains/compute/rule"
 )
 
-func TestWarnings(t *testing.T) {
-	for condition, want := range map[string]int{
-		`currency == "EUR" || currency == "" || merchant == "eur" || currency.startsWith("E")`: 0,
-		`currency == merchant || currency in {"EUR": 1} || hour == 1`:                          0,
-		`currency == "eur"`: 1, `hour > 1 && !("EURO" != currency)`: 1, `currency in ["usd", "EUR", "€"]`: 2,
-		`currency.startsWith("e")`: 1, `merchant == "merchant/7"`: 1, `new_merchant`: 1,
+func TestConditionsThatMissTheirPayments(t *testing.T) {
+	for condition, refused := range map[string]bool{
+		`currency == "EUR" || currency == "" || merchant == "eur" || currency.startsWith("E")`: false,
+		`currency == merchant || currency in {"EUR": 1} || hour == 1`:                          false,
+		`currency == "eur"`: true, `hour > 1 && !("EURO" != currency)`: true, `currency in ["usd", "EUR"]`: true,
+		`currency.startsWith("e")`: true, `merchant == "merchant/7"`: true, `new_merchant`: true,
 	} {
-		if got := Warnings(condition); len(got) != want {
-			t.Errorf("%s: got %q, want %d warnings", condition, got, want)
+		if err := checkMatches(condition); (err != nil) != refused {
+			t.Errorf("%s: got %v", condition, err)
 		}
 	}
 }
 
-func FuzzWarnings(f *testing.F) {
+func FuzzCheckMatches(f *testing.F) {
 	f.Add(`currency in ["""a"""] || merchant.startsWith("merchant/")`)
-	f.Fuzz(func(t *testing.T, condition string) {
-		if rule.CheckNesting(condition) == nil && slices.Contains(Warnings(condition), "") {
-			t.Errorf("%q has an empty warning", condition)
+	f.Fuzz(func(_ *testing.T, condition string) {
+		if rule.CheckNesting(condition) == nil {
+			_ = checkMatches(condition) // it must not panic
 		}
 	})
 }

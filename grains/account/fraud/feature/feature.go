@@ -101,7 +101,7 @@ var All = [Count]Info{
 	Attempts1m:      {"attempts_1m", Int, "Transactions tried in a minute, including this one"},
 	Attempts10m:     {"attempts_10m", Int, "Transactions tried in 10 minutes, including this one"},
 	Hour:            {"hour", Int, "Hour of the day in UTC"},
-	NewMerchant:     {"new_merchant", Bool, "The account has 5 or more charges, and its last 64 merchants lack this one"},
+	NewMerchant:     {"new_merchant", Bool, "Not for rules: the account has 5 charges, and its last 64 merchants differ"},
 	CurrencyHash:    {"currency_hash", Int, "A number by which the model tells currencies apart"},
 	ForeignCurrency: {"foreign_currency", Bool, "The currency is not the one that the account uses most"},
 	Outliers30d:     {"outliers_30d", Int, "Earlier charges of 2.5 times the typical amount or more in 30 days"},
