@@ -73,6 +73,38 @@ func TestRetriesForAMonth(t *testing.T) {
 	})
 }
 
+func TestRetriesAfterAMonth(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		r := newLabelRig(t, 2, redelivered)
+		saleAt := func(id string, at time.Time) string {
+			return fmt.Sprintf(`{"id":%q,"at":%d,"card":"c","shop":"s"}`, id, at.Unix())
+		}
+		start := r.Now()
+		r.decide(saleAt("1", start))
+		r.sendImported("i", "sale", saleAt("undone", start))
+		r.undoAllPages("i")
+		r.ahead.Add(int64(40 * day))
+
+		_, err := r.Send(t.Context(), &appv1.SendEventsRequest{App: "a", Event: "sale",
+			Events: []string{saleAt("2", start), saleAt("1", start)}})
+		if err == nil || answer.Of(err).Reason != "ID_EXPIRED" || !strings.Contains(err.Error(), "events[1]") {
+			t.Fatalf("a late retry got %v", err)
+		}
+		results, err := r.Ingest.DeliverInOrder(t.Context(), "a", []ordered.Event{
+			{Type: "sale", JSON: saleAt("1", start), FallbackID: "m"},
+			{Type: "sale", JSON: saleAt("3", start), FallbackID: "n"},
+		})
+		if err != nil || !results[0].Duplicate || results[1].Duplicate {
+			t.Fatalf("a seek got %v, %v", results, err)
+		}
+
+		r.wantRetry(saleAt("2", start), r.decide(saleAt("2", start))) // old, but new
+		r.decide(saleAt("undone", start))
+		r.decide(saleAt("1", r.Now())) // another sale with a free id
+		r.want("n", 5, "s")
+	})
+}
+
 func TestRetryFindsItsFormerOwner(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		r := newLabelRig(t, 2, redelivered)

@@ -108,6 +108,9 @@ func (s *Service) prepare(ctx context.Context, req *appv1.SendEventsRequest, sen
 	}
 	b.sent = sent
 	rows, err := b.addRequested(ctx)
+	if err == nil {
+		err = b.refuseExpired(ctx)
+	}
 	if err == nil && len(req.FalseLabels) > 0 {
 		err = b.offerRowLabels()
 	}

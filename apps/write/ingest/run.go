@@ -13,6 +13,9 @@ import (
 
 // run commits the steps of a delivery.
 func (d *delivery) run(ctx context.Context) error {
+	if err := d.skipExpired(ctx); err != nil {
+		return err
+	}
 	if d.direct {
 		return d.commitAtOnce(ctx)
 	}
