@@ -67,10 +67,28 @@ func saysImported(label string) bool { return gjson.Get(label, spec.LabelImporte
 func (pub *publisher) prepare(ctx context.Context, req *appv1.SendEventsRequest) (ingest.Request, error) {
 	pub.metrics.events.Add(float64(len(req.GetEvents())))
 	batch, err := pub.apps.Ingest.Prepare(ctx, req)
-	if err != nil || pub.guard.Visible(ctx, api.Target{App: req.GetApp()}) {
-		return batch, err
+	if err != nil {
+		return nil, err
 	}
-	return publisherRequest{batch, pub.apps.Registry, req.GetApp()}, nil
+	if !req.ListConflicts {
+		batch = conflictsFail{batch}
+	}
+	if !pub.guard.Visible(ctx, api.Target{App: req.App}) {
+		batch = publisherRequest{batch, pub.apps.Registry, req.App}
+	}
+	return batch, nil
+}
+
+// conflictsFail keeps a caller that checks only the status from taking a dropped event for a stored one.
+type conflictsFail struct{ ingest.Request }
+
+// Wait implements [ingest.Request].
+func (r conflictsFail) Wait(ctx context.Context) (*appv1.SendEventsResponse, error) {
+	res, err := r.Request.Wait(ctx)
+	if err == nil && len(res.Conflicts) > 0 {
+		return nil, app.Conflict(res)
+	}
+	return res, err
 }
 
 // sendEvents is AppService.SendEvents.

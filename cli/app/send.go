@@ -38,7 +38,7 @@ decisions with ` + decisionFields + ".",
 			if err != nil {
 				return err
 			}
-			req := &appv1.SendEventsRequest{App: args[0], Event: args[1], Events: events, WaitAll: wait}
+			req := &appv1.SendEventsRequest{App: args[0], Event: args[1], Events: events, WaitAll: wait, ListConflicts: true}
 			stop := func() {}
 			if wait {
 				stop = a.Waiting(cmd.Context(), "waiting until every entity has the events")

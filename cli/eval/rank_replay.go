@@ -122,7 +122,7 @@ func (r *appRecommender) send(event, json string) error {
 			return err
 		}
 		r.pending = &appv1.SendEventsRequest{App: r.name, Event: event, BatchId: r.callID(), WaitAll: true, History: true,
-			OmitDecisions: true}
+			OmitDecisions: true, ListConflicts: true}
 	}
 	r.pending.Events = append(r.pending.Events, json)
 	r.pendingBytes += len(json)

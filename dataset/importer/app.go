@@ -137,7 +137,7 @@ func (s *appStream) ahead() int {
 
 func (s *appStream) message(r *appRequest) *appv1.SendEventsRequest {
 	m := &appv1.SendEventsRequest{App: s.app, Event: r.event, WaitAll: true, History: s.History, OmitDecisions: true,
-		FromFile: true, ImportId: r.batch.importID}
+		FromFile: true, ImportId: r.batch.importID, ListConflicts: true}
 	for n, i := range r.items {
 		it, id := &r.batch.items[i], ""
 		for _, l := range it.falseLabels {

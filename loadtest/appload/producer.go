@@ -88,7 +88,8 @@ func (p *producer) Send(ctx context.Context, events []*Event, done func(client.B
 		r := byType[e.kind]
 		if r == nil {
 			p.requests++
-			r = &request{batch: b, message: &appv1.SendEventsRequest{App: p.feed.spec.App, Event: e.kind.Name}}
+			r = &request{batch: b, message: &appv1.SendEventsRequest{App: p.feed.spec.App, Event: e.kind.Name,
+				ListConflicts: true}}
 			r.message.BatchId = p.id + "-" + strconv.Itoa(p.requests)
 			byType[e.kind], requests = r, append(requests, r)
 		}

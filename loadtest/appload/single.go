@@ -60,9 +60,6 @@ func (f *Feed) call(ctx context.Context, s service, e *Event) (duplicate bool, _
 	if err != nil {
 		return false, err
 	}
-	if len(response.Conflicts) > 0 {
-		return false, errConflict
-	}
 	f.acknowledge(e, response, 0)
 	return len(response.Duplicates) > 0, nil
 }

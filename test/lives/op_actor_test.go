@@ -37,7 +37,9 @@ func (g *generator) conflict() {
 			}
 			other := stored.Event
 			other.Cents++
-			res := must(r.apps().SendEvents(r.ctx, newRequest(other)))
+			req := newRequest(other)
+			req.ListConflicts = true
+			res := must(r.apps().SendEvents(r.ctx, req))
 			r.compare("conflict", "the number of conflicts", len(res.Conflicts), model.Exactly(1))
 		}
 	})

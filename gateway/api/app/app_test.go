@@ -6,6 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	"github.com/granary-dev/granary/grains/app/plan"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	"github.com/granary-dev/granary/test/testkit/testapp"
@@ -56,8 +59,18 @@ func TestFromEventsToFeatures(t *testing.T) {
 	_, c := testapp.Serve(t)
 	equal(t, c.Apply(payments).Version, uint32(1))
 	c.Send("payment", payment("1", "ada", 0, 100), payment("3", "ada", time.Hour, 500), payment("4", "bob", 0, 7))
-	res := c.Send("payment", payment("2", "ada", time.Minute, 0), payment("1", "ada", 0, 100), payment("3", "ada", 0, 1))
-	equal(t, []any{res.Accepted, res.Duplicates, res.Conflicts}, []any{uint32(1), []uint32{1}, []uint32{2}})
+	req := &appv1.SendEventsRequest{App: "payments", Event: "payment", WaitAll: true,
+		Events: []string{payment("2", "ada", time.Minute, 0), payment("1", "ada", 0, 100), payment("3", "ada", 0, 1)}}
+	_, err := c.SendEvents(t.Context(), req)
+	equal(t, status.Code(err), codes.AlreadyExists)
+	stream, err := c.StreamEvents(t.Context())
+	equal(t, err, nil)
+	equal(t, stream.Send(&appv1.StreamEventsRequest{Batch: req}), nil)
+	_, err = stream.Recv()
+	equal(t, status.Code(err), codes.AlreadyExists)
+	req.ListConflicts = true
+	res, err := c.SendEvents(t.Context(), req)
+	equal(t, []any{err, res.GetDuplicates(), res.GetConflicts()}, []any{nil, []uint32{0, 1}, []uint32{2}})
 
 	equal(t, c.Features("card", "ada", noon.Add(time.Hour)), map[string]any{"tries_10m": int64(1), "tries_1d": int64(3),
 		"spend": 300.0, "countries": []any{"c3", "c2"}, "home": nil})

@@ -11,6 +11,7 @@ import (
 	"regexp"
 	"slices"
 
+	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/apps/registry"
@@ -50,7 +51,7 @@ func parseEvents(r *http.Request, body []byte, req *appv1.SendEventsRequest) (ba
 			return false, answer.Invalid(reason, name, "must be %q, or be left out", values[0])
 		}
 	}
-	req.App, req.Event = r.PathValue("app"), r.PathValue("event")
+	req.App, req.Event, req.ListConflicts = r.PathValue("app"), r.PathValue("event"), true
 	req.WaitAll, req.OmitDecisions, req.History = query.Has("wait"), query.Has("decisions"), query.Get("history") == "true"
 	if cloudevents.IsHTTP(r.Header) {
 		return parseCloudEvents(r.Header, body, req)
@@ -106,13 +107,23 @@ func renderEvents(res *appv1.SendEventsResponse, batched bool) (int, []byte) {
 	if len(res.Conflicts) == 0 {
 		return http.StatusOK, out.Close()
 	}
-	message := fmt.Sprintf("events[%d] was not stored: its id was used before with another body", res.Conflicts[0])
+	return http.StatusConflict, out.With("conflicts", res.Conflicts).With("code", "already_exists").
+		With("reason", answer.IDConflict).With("message", Conflict(res).Message).Close()
+}
+
+// Conflict returns the error for a response that has conflicts.
+func Conflict(res *appv1.SendEventsResponse) *answer.Refusal {
+	const cause = "its id was used before with another body"
+	r := &answer.Refusal{Code: codes.AlreadyExists, Reason: answer.IDConflict,
+		Message: fmt.Sprintf("events[%d] was not stored: %s", res.Conflicts[0], cause)}
 	if n := len(res.Conflicts); n > 1 {
-		message += fmt.Sprintf(" (conflicts lists all %d such events)", n)
+		r.Message += fmt.Sprintf(" (%d events have such an id)", n)
 	}
 	if res.Accepted > 0 || len(res.Duplicates) > 0 {
-		message += "; the other events were stored"
+		r.Message += "; the other events were stored"
 	}
-	return http.StatusConflict, out.With("conflicts", res.Conflicts).
-		With("code", "already_exists").With("reason", answer.IDConflict).With("message", message).Close()
+	for _, i := range res.Conflicts {
+		r.Violations = append(r.Violations, answer.Violation{Field: fmt.Sprintf("events[%d]", i), Description: cause})
+	}
+	return r
 }

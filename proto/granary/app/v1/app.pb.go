@@ -1374,7 +1374,10 @@ type SendEventsRequest struct {
 	// With history, the labels that are false for some of the events. The response says which of them were stored.
 	FalseLabels []*FalseLabel `protobuf:"bytes,11,rep,name=false_labels,json=falseLabels,proto3" json:"false_labels,omitempty"`
 	// Instead of events, up to 1,000 objects, which need no escaping in JSON. Write a number of 2^53 or more as a string.
-	Objects       []*structpb.Struct `protobuf:"bytes,12,rep,name=objects,proto3" json:"objects,omitempty"`
+	Objects []*structpb.Struct `protobuf:"bytes,12,rep,name=objects,proto3" json:"objects,omitempty"`
+	// List the events whose id was used with another body in the response's conflicts, instead of failing with
+	// ID_CONFLICT. The other events are stored either way.
+	ListConflicts bool `protobuf:"varint,13,opt,name=list_conflicts,json=listConflicts,proto3" json:"list_conflicts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1493,6 +1496,13 @@ func (x *SendEventsRequest) GetObjects() []*structpb.Struct {
 	return nil
 }
 
+func (x *SendEventsRequest) GetListConflicts() bool {
+	if x != nil {
+		return x.ListConflicts
+	}
+	return false
+}
+
 // FalseLabel is a label that can be stored with its event, which costs far less than an event of its own.
 type FalseLabel struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1564,7 +1574,7 @@ type SendEventsResponse struct {
 	Accepted uint32 `protobuf:"varint,1,opt,name=accepted,proto3" json:"accepted,omitempty"`
 	// The indexes of the events that had been stored before.
 	Duplicates []uint32 `protobuf:"varint,2,rep,packed,name=duplicates,proto3" json:"duplicates,omitempty"`
-	// The indexes of the events that were not stored, because their id had been used with another body.
+	// With list_conflicts, the indexes of the events that were not stored: their id had been used with another body.
 	Conflicts []uint32 `protobuf:"varint,3,rep,packed,name=conflicts,proto3" json:"conflicts,omitempty"`
 	// If the app decides on the events, one for each, in order. It is empty for an event that got none: a conflict, or
 	// one that was stored under a version without decisions.
@@ -2845,7 +2855,7 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\aversion\x18\x01 \x01(\rR\aversion\"$\n" +
 	"\x10DeleteAppRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\"\x13\n" +
-	"\x11DeleteAppResponse\"\x99\x03\n" +
+	"\x11DeleteAppResponse\"\xc0\x03\n" +
 	"\x11SendEventsRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x14\n" +
 	"\x05event\x18\x02 \x01(\tR\x05event\x12\x16\n" +
@@ -2859,7 +2869,8 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\timport_id\x18\n" +
 	" \x01(\tR\bimportId\x12=\n" +
 	"\ffalse_labels\x18\v \x03(\v2\x1a.granary.app.v1.FalseLabelR\vfalseLabels\x121\n" +
-	"\aobjects\x18\f \x03(\v2\x17.google.protobuf.StructR\aobjects\"f\n" +
+	"\aobjects\x18\f \x03(\v2\x17.google.protobuf.StructR\aobjects\x12%\n" +
+	"\x0elist_conflicts\x18\r \x01(\bR\rlistConflicts\"f\n" +
 	"\n" +
 	"FalseLabel\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\rR\x05index\x12\x12\n" +

@@ -1134,6 +1134,12 @@ func (m *SendEventsRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.ListConflicts {
+		i--
+		dAtA[i] = 1
+		i--
+		dAtA[i] = 0x68
+	}
 	if len(m.Objects) > 0 {
 		for iNdEx := len(m.Objects) - 1; iNdEx >= 0; iNdEx-- {
 			size, err := (*structpb.Struct)(m.Objects[iNdEx]).MarshalToSizedBufferVT(dAtA[:i])
@@ -2872,6 +2878,9 @@ func (m *SendEventsRequest) SizeVT() (n int) {
 			n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 		}
 	}
+	if m.ListConflicts {
+		n += 2
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -4446,6 +4455,14 @@ func (m *SendEventsRequest) UnmarshalVT(dAtA []byte) (err error) {
 				return err
 			}
 			iNdEx = postIndex
+		case 13:
+			var v int
+			var varint uint64
+			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ListConflicts"); err != nil {
+				return err
+			}
+			v = int(varint)
+			m.ListConflicts = bool(v != 0)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -6673,6 +6690,14 @@ func (m *SendEventsRequest) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 				return err
 			}
 			iNdEx = postIndex
+		case 13:
+			var v int
+			var varint uint64
+			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "ListConflicts"); err != nil {
+				return err
+			}
+			v = int(varint)
+			m.ListConflicts = bool(v != 0)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
