@@ -202,6 +202,9 @@ func (r *entityReader) values(ctx context.Context, row *scan.Row) ([]any, error)
 	}
 	for _, i := range features.Approximate {
 		r.flagger.flag(values, r.slots[i], aggregate.Approximate)
+		if r.s.run.Estimated != nil && r.uses(r.slots[i]) && !r.uses(approximateSlot) {
+			r.s.run.Estimated(r.table.Name, r.flagger.names[r.slots[i]])
+		}
 	}
 	for _, i := range features.Incomplete {
 		precision := aggregate.Incomplete

@@ -93,7 +93,7 @@ func TestErrorsNameTheEquivalent(t *testing.T) {
 	}
 }
 
-func TestDateWarningsAgreeWithSQLite(t *testing.T) {
+func TestDateChecksAgreeWithSQLite(t *testing.T) {
 	var formats []string
 	for letter := 'A'; letter <= 'z'; letter++ {
 		formats = append(formats, "%"+string(letter))
@@ -116,9 +116,9 @@ func TestDateWarningsAgreeWithSQLite(t *testing.T) {
 		for _, argument := range arguments {
 			in := Input{Parameters: []*sqlv1.Parameter{parameter("", argument)}}
 			rows, err := collect(t.Context(), s, in)
-			warnings := s.Warnings(in.Parameters)
-			if err != nil || (rows[0] == "NULL") != (len(warnings) > 0) {
-				t.Errorf("%s with %q: got %v, %v and %q", statement, argument, rows, err, warnings)
+			refusal := s.Check(in.Parameters)
+			if err != nil || (rows[0] == "NULL") != (refusal != nil) {
+				t.Errorf("%s with %q: got %v, %v and %v", statement, argument, rows, err, refusal)
 			}
 		}
 	}

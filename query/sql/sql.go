@@ -91,6 +91,9 @@ type Input struct {
 	Scanned *atomic.Uint64
 	// Progress, if set, is called for each unit of the work on a training set.
 	Progress func()
+	// Estimated, if set, is called for each approximate value of an entity that the statement reads without the column
+	// that lists those. Calls may be concurrent.
+	Estimated func(table, column string)
 }
 
 // Statement is a compiled SELECT. It is not safe for concurrent use, and holds memory outside the Go heap until Close.

@@ -39,7 +39,7 @@ func (c *checker) condition(s *scope, expr ast.Expr) {
 		for _, item := range e.List {
 			y := c.value(s, item)
 			if y.array && len(e.List) == 1 && x.class != unknown {
-				c.warn(e, "the list counts as one text; write IN (SELECT value FROM json_each(%v))", item)
+				c.refuse(e, "the list counts as one text; write IN (SELECT value FROM json_each(%v))", item)
 			} else {
 				c.compare(e, equality, x, y)
 			}
@@ -50,7 +50,7 @@ func (c *checker) condition(s *scope, expr ast.Expr) {
 	case *ast.LikeExpr:
 		x, pattern := c.value(s, e.X), c.value(s, e.Y)
 		if x.isTime() && !x.constant && isoPattern.MatchString(pattern.literal) {
-			c.warn(e, "the text of a time has a space in place of the T, as in '2024-03-01 09:30:00'")
+			c.refuse(e, "the text of a time has a space in place of the T, as in '2024-03-01 09:30:00'")
 		}
 	default:
 		c.visit(s, e)
@@ -63,7 +63,7 @@ func (c *checker) compare(e ast.Expr, how comparison, x, y value) {
 	}
 	problem := cmp.Or(mismatch(how, x, y), mismatch(how, y, x))
 	if problem != "" {
-		c.warn(e, "%s", problem)
+		c.refuse(e, "%s", problem)
 	}
 }
 
@@ -81,7 +81,7 @@ func mismatch(how comparison, x, y value) string {
 	case x.isInteger() && truthValue.MatchString(y.literal):
 		return "a boolean is 1 or 0, and equals no text; write true or false without quotes"
 	case x.isNumber() && y.isWord():
-		return "this compares a number with text that is not one; write a number"
+		return "this compares a number with text that is not one; write a number, or CAST(NUMBER AS TEXT)"
 	case x.isText() && y.isNumber() && !x.affinity && !y.affinity:
 		return "any text is greater than any number; use a number on both sides, such as date_part('hour', TIME), " +
 			"unixepoch(TIME) or CAST(TEXT AS INTEGER)"

@@ -62,7 +62,7 @@ func (c *checker) values(s *scope, list []ast.Expr) (values []value) {
 func (c *checker) operand(s *scope, expr ast.Expr) value {
 	v := c.value(s, expr)
 	if v.json {
-		return c.warn(expr, "%s", jsonAsNumber(v))
+		return c.refuse(expr, "%s", jsonAsNumber(v))
 	}
 	return v
 }
@@ -121,7 +121,7 @@ func (c *checker) unary(e *ast.UnaryExpr, x value) value {
 	case e.Op == ast.OpNot:
 		return value{class: boolean}
 	case e.Op == ast.OpMinus && x.isTime():
-		return c.warn(e, yearOnly+"write -unixepoch(%v), or sort with DESC", e.X)
+		return c.refuse(e, yearOnly+"write -unixepoch(%v), or sort with DESC", e.X)
 	case e.Op == ast.OpPlus, x.isNumber():
 		return value{class: x.class, constant: x.constant, fractional: x.fractional}
 	}
@@ -169,13 +169,13 @@ func (c *checker) arithmetic(e *ast.BinaryExpr, x, y value) value {
 	case x.isTime() || y.isTime():
 		return c.timeArithmetic(e, x, y)
 	case x.class == clock || y.class == clock:
-		return c.warn(e, "a time of day is text, and as a number it is only its hour; use unixepoch(TIME) for seconds")
+		return c.refuse(e, "a time of day is text, and as a number it is only its hour; use unixepoch(TIME) for seconds")
 	case x.isWord() || y.isWord():
-		return c.warn(e, "the text is read as a number; join texts with ||, and move a time with datetime(TIME, '-7 days')")
+		return c.refuse(e, "the text is read as a number; join texts with ||, and move a time with datetime(TIME, '-7 days')")
 	case e.Op == ast.OpDiv && x.isInteger() && y.isInteger() && c.losesFraction(e, x, y):
-		return c.warn(e, "dividing integers drops the fraction; write 1.0 * %v, or CAST(%[1]v AS INTEGER) to drop it", e)
+		return c.refuse(e, "dividing integers drops the fraction; write 1.0 * %v, or CAST(%[1]v AS INTEGER) to drop it", e)
 	case e.Op == ast.OpMod && (x.fractional || y.fractional):
-		return c.warn(e, "%% drops the fractions of both numbers first; write mod(%v, %v), or CAST them AS INTEGER", e.X, e.Y)
+		return c.refuse(e, "%% drops the fractions of both numbers; write mod(%v, %v), or CAST them AS INTEGER", e.X, e.Y)
 	}
 	result := value{class: float, constant: x.constant && y.constant}
 	result.fractional = x.fractional || y.fractional || e.Op == ast.OpDiv && (x.class == float || y.class == float)
@@ -222,19 +222,19 @@ func (c *checker) losesFraction(e ast.Expr, dividend, divisor value) bool {
 func (c *checker) timeArithmetic(e *ast.BinaryExpr, x, y value) value {
 	switch {
 	case e.Op == ast.OpSub && y.isTime():
-		return c.warn(e, yearOnly+"write unixepoch(%v) - unixepoch(%v) for seconds, or date_diff('day', %[2]v, %[1]v)",
+		return c.refuse(e, yearOnly+"write unixepoch(%v) - unixepoch(%v) for seconds, or date_diff('day', %[2]v, %[1]v)",
 			e.X, e.Y)
 	case !x.isTime() || e.Op != ast.OpAdd && e.Op != ast.OpSub:
-		return c.warn(e, yearOnly+"use unixepoch(TIME) for seconds, or date_trunc('hour', TIME) for buckets")
+		return c.refuse(e, yearOnly+"use unixepoch(TIME) for seconds, or date_trunc('hour', TIME) for buckets")
 	}
 	amount := "N"
 	if _, isLiteral := e.Y.(*ast.Literal); isLiteral && y.isNumber() {
 		amount = c.text(e.Y)
 	}
 	if x.class == date {
-		return c.warn(e, yearOnly+"write date(%v, '%v%s days')", e.X, e.Op, amount)
+		return c.refuse(e, yearOnly+"write date(%v, '%v%s days')", e.X, e.Op, amount)
 	}
-	return c.warn(e, yearOnly+"write datetime(%v, '%v%s days'), or hours, minutes or seconds", e.X, e.Op, amount)
+	return c.refuse(e, yearOnly+"write datetime(%v, '%v%s days'), or hours, minutes or seconds", e.X, e.Op, amount)
 }
 
 // These follow https://sqlite.org/datatype3.html#determination_of_column_affinity.
@@ -266,19 +266,19 @@ func (c *checker) cast(s *scope, e *ast.CastExpr) value {
 	const noSuchType = "SQLite lacks this type, and converts the value to a number; "
 	switch {
 	case timeCasts[word] != "":
-		return c.warn(e, noSuchType+"write %s(%v)", timeCasts[word], e.X)
+		return c.refuse(e, noSuchType+"write %s(%v)", timeCasts[word], e.X)
 	case word == "interval":
-		return c.warn(e, noSuchType+"move a time with datetime(TIME, '-7 days')")
+		return c.refuse(e, noSuchType+"move a time with datetime(TIME, '-7 days')")
 	case slices.Contains([]string{"string", "uuid", "json", "jsonb"}, word):
-		return c.warn(e, noSuchType+"write CAST(%v AS TEXT)", e.X)
+		return c.refuse(e, noSuchType+"write CAST(%v AS TEXT)", e.X)
 	case strings.HasPrefix(word, "bool") && x.isText():
-		return c.warn(e, noSuchType+"write %v = 'true'", e.X)
+		return c.refuse(e, noSuchType+"write %v = 'true'", e.X)
 	case textType.MatchString(name), blobType.MatchString(name):
 		return value{}
 	case x.json:
-		return c.warn(e, "%s", jsonAsNumber(x))
+		return c.refuse(e, "%s", jsonAsNumber(x))
 	case x.isTime():
-		return c.warn(e, yearOnly+"write unixepoch(%v) for seconds, or date_part('year', %[1]v)", e.X)
+		return c.refuse(e, yearOnly+"write unixepoch(%v) for seconds, or date_part('year', %[1]v)", e.X)
 	case x.class == unixTime || x.class == julianDay:
 		result.class = x.class
 	case integerType.MatchString(name), x.isInteger() && !floatType.MatchString(name): // NUMERIC keeps an integer

@@ -23,7 +23,7 @@ func (c *checker) call(s *scope, e *ast.FuncCall) value {
 	}
 	first := argument(args, 0)
 	if first.json && slices.Contains([]string{"sum", "total", "avg", "count_if", "iif", "if"}, name) {
-		return c.warn(e.Args[0], "%s", jsonAsNumber(first))
+		return c.refuse(e.Args[0], "%s", jsonAsNumber(first))
 	}
 	switch name {
 	case "date", "time", "datetime", "unixepoch", "julianday":
@@ -68,11 +68,11 @@ func argument(args []value, i int) value {
 
 func (c *checker) numericCall(e *ast.FuncCall, name string, args []value) value {
 	if i := slices.IndexFunc(args, value.isTime); i >= 0 {
-		return c.warn(e, "%s takes numbers, but a time is text; pass unixepoch(%v), or use date_trunc", name, e.Args[i])
+		return c.refuse(e, "%s takes numbers, but a time is text; pass unixepoch(%v), or use date_trunc", name, e.Args[i])
 	}
 	switch first := argument(args, 0); {
 	case name == "round" && len(args) == 2 && isNegative(e.Args[1]):
-		return c.warn(e, "round ignores negative digits; for thousands, write round((%v) / 1000.0) * 1000", e.Args[0])
+		return c.refuse(e, "round ignores negative digits; for thousands, write round((%v) / 1000.0) * 1000", e.Args[0])
 	case first.isInteger() && (name == "sum" || name == "abs"):
 		return value{class: integer, total: name == "sum"}
 	case first.class == unixTime || first.class == julianDay:
@@ -88,8 +88,8 @@ func (c *checker) numericCall(e *ast.FuncCall, name string, args []value) value 
 func (c *checker) percentile(e *ast.FuncCall, percent value) value {
 	n, _ := strconv.ParseFloat(percent.literal, 64)
 	if 0 < n && n < 1 {
-		return c.warn(e, "percentile takes a percentage from 0 to 100; for a fraction, write percentile_cont(%v, %v)",
-			e.Args[0], e.Args[1])
+		return c.refuse(e, "percentile takes a percentage from 0 to 100; write percentile_cont(%v, %v) for a fraction, "+
+			"or percentile_cont(%[1]v, %[2]v / 100) for less than 1%%", e.Args[0], e.Args[1])
 	}
 	return value{}
 }
@@ -113,7 +113,7 @@ func (c *checker) window(s *scope, w *ast.WindowDef) ordering {
 	}
 	for _, bound := range []*ast.FrameBound{w.StartBound, w.EndBound} {
 		if w.Frame == ast.FrameRange && bound != nil && bound.Expr != nil && by.isText() {
-			c.warn(bound, "RANGE ignores the offset, because %v is text; order the window by a number, such as "+
+			c.refuse(bound, "RANGE ignores the offset, because %v is text; order the window by a number, such as "+
 				"unixepoch(TIME) for seconds or julianday(TIME) for days", by.expr)
 			break
 		}
@@ -124,7 +124,7 @@ func (c *checker) window(s *scope, w *ast.WindowDef) ordering {
 func (c *checker) series(s *scope, t *ast.TableRef) {
 	args := c.values(s, t.Args)
 	if slices.ContainsFunc(args, value.isTime) {
-		c.warn(t.Name, yearOnly+"select date(value, 'unixepoch') from "+
+		c.refuse(t.Name, yearOnly+"select date(value, 'unixepoch') from "+
 			"generate_series(unixepoch(FIRST), unixepoch(LAST), 86400)")
 	}
 }

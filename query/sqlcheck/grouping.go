@@ -12,7 +12,7 @@ import (
 // choosesRow matches the aggregates with which SQLite takes ungrouped columns from the row of the extreme.
 var choosesRow = regexp.MustCompile(`(?i)\b(min|max)\s*\(`)
 
-// ungrouped warns of columns outside GROUP BY. It skips joins, which often add a key's attributes.
+// ungrouped refuses columns outside GROUP BY. It skips joins, which often add a key's attributes.
 func (c *checker) ungrouped(s *scope, q *ast.SelectQuery) {
 	if len(q.GroupBy) == 0 && q.Having == nil {
 		return
@@ -31,7 +31,7 @@ func (c *checker) ungrouped(s *scope, q *ast.SelectQuery) {
 	}
 	for _, reference := range c.bareColumns(s, q.Having, grouped) {
 		if result := shadowedResult(q, reference); result != nil {
-			c.warn(reference, "HAVING reads the table's column, and not the result of that name; write %v", result)
+			c.refuse(reference, "HAVING reads the table's column, and not the result of that name; write %v", result)
 		} else {
 			bare = append(bare, reference)
 		}
@@ -40,7 +40,7 @@ func (c *checker) ungrouped(s *scope, q *ast.SelectQuery) {
 		return
 	}
 	for _, reference := range bare {
-		c.warn(reference, "the value comes from an arbitrary row of its group; add it to GROUP BY, or write min(%v)",
+		c.refuse(reference, "the value comes from an arbitrary row of its group; add it to GROUP BY, or write min(%v)",
 			reference)
 	}
 }

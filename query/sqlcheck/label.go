@@ -23,15 +23,14 @@ func matureColumn(schema []Column, label Column) string {
 	return name
 }
 
-// youngRate warns of a rate that has read a label since c.matureColumns had some length. A statement that names the
+// youngRate refuses a rate that has read a label since c.matureColumns had some length. A statement that names the
 // label's column of mature rows is taken to allow for the others.
 func (c *checker) youngRate(rate ast.Expr, since int) {
-	if len(c.matureColumns) == since || !c.spend(len(c.statement)/bytesPerWork) {
-		return
+	for _, mature := range c.matureColumns[since:] {
+		if !c.names[strings.ToLower(mature)] {
+			c.refuse(rate, "young rows have only some of their labels, so their rate is wrong; add WHERE %s, "+
+				"or GROUP BY %[1]s to see the young rows separately", mature)
+		}
 	}
-	mature := c.matureColumns[since]
 	c.matureColumns = c.matureColumns[:since]
-	if !strings.Contains(strings.ToLower(c.statement), strings.ToLower(mature)) {
-		c.warn(rate, "young rows have only some of their labels, so their rate is wrong; add WHERE %s", mature)
-	}
 }

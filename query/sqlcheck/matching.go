@@ -20,7 +20,7 @@ func (c *checker) matchShared(earlier []relation, r relation) {
 	}
 }
 
-// compareShared gives the warnings of ON, about the expression behind one of the columns.
+// compareShared makes the checks of ON, for the expression behind one of the columns.
 func (c *checker) compareShared(a, b column) {
 	origin := cmp.Or(a.origin, b.origin)
 	if origin != nil {

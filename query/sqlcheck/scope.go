@@ -191,7 +191,12 @@ func (c *checker) results(s *scope, list []*ast.ResultColumn) (results []column)
 		case *ast.QualifiedRef:
 			name = cmp.Or(name, e.Parts[len(e.Parts)-1])
 		}
-		results = append(results, column{name: nameOf(name), origin: result.Expr, value: c.value(s, result.Expr)})
+		labels := len(c.matureColumns)
+		v := c.value(s, result.Expr)
+		if len(c.matureColumns) > labels { // an outer query may take the rate
+			v.mature = c.matureColumns[labels]
+		}
+		results = append(results, column{name: nameOf(name), origin: result.Expr, value: v})
 	}
 	if !known {
 		return nil

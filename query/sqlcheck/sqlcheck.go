@@ -1,10 +1,11 @@
 // Package sqlcheck finds expressions that SQLite accepts but evaluates differently from other databases, such as
-// current_date - 7. It infers the types of expressions, and never warns of a value whose type it does not know.
+// current_date - 7. It infers the types of expressions, and never refuses a value whose type it does not know.
+//
+// Every expression that it refuses has another spelling with the same result, so no question is ruled out.
 package sqlcheck
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/sqlc-dev/meyer/ast"
@@ -13,8 +14,6 @@ import (
 	"github.com/granary-dev/granary/internal/excerpt"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 )
-
-const maxWarnings = 8
 
 // Column is a column of a table.
 type Column struct {
@@ -30,8 +29,8 @@ type Schema func(table string) []Column
 
 // Report is the result of [Check].
 type Report struct {
-	// Warnings each quote an expression, and give the spelling that works.
-	Warnings []string
+	// Mistake quotes the first misleading expression, and gives the spelling that works. It is empty if there is none.
+	Mistake string
 	// Err is set if a constant unit, field or zone would fail the statement at its first row.
 	Err error
 	// Timestamps has the indexes of the result columns that come from date_trunc or now.
@@ -47,13 +46,11 @@ func Check(statement string, schema Schema, parameters []*sqlv1.Parameter) Repor
 		return Report{}
 	}
 	c := &checker{statement: statement, schema: schema, parameters: parameterValues(parameters),
-		wantsFraction: map[ast.Expr]bool{}}
+		wantsFraction: map[ast.Expr]bool{}, names: map[string]bool{}, literals: map[string]bool{}}
+	ast.Walk(parsed[0], c.note)
 	query, isQuery := parsed[0].(*ast.SelectStmt)
 	if !isQuery {
 		c.visit(&scope{}, parsed[0])
-		if explain, ok := parsed[0].(*ast.ExplainStmt); ok && !explain.QueryPlan {
-			c.warn(explain, "this lists SQLite's bytecode; for the scans and their conditions, write EXPLAIN QUERY PLAN")
-		}
 		return c.Report
 	}
 	for i, result := range c.query(&scope{}, query, nil) {
@@ -70,6 +67,8 @@ type checker struct {
 	statement  string
 	schema     Schema
 	parameters map[string]value
+	// names has the columns that the statement names anywhere, and literals has its constants.
+	names, literals map[string]bool
 	// wantsFraction has the expressions whose context shows whether a division is meant to truncate.
 	wantsFraction map[ast.Expr]bool
 	// matureColumns has a [value.mature] for each reference to a label so far.
@@ -77,9 +76,19 @@ type checker struct {
 	work          int
 }
 
-// warn returns an unknown value, so that one mistake gives one warning. Nodes among the arguments become their text.
-func (c *checker) warn(about ast.Node, format string, args ...any) value {
-	if len(c.Warnings) == maxWarnings {
+func (c *checker) note(n ast.Node) bool {
+	switch e := n.(type) {
+	case *ast.Literal:
+		c.literals[e.Value] = true
+	case *ast.Ident, *ast.QualifiedRef:
+		c.names[columnName(e.(ast.Expr))] = true
+	}
+	return true
+}
+
+// refuse records a mistake, and returns an unknown value. Nodes among the arguments become their text.
+func (c *checker) refuse(about ast.Node, format string, args ...any) value {
+	if c.Mistake != "" {
 		return value{}
 	}
 	for i, arg := range args {
@@ -87,10 +96,7 @@ func (c *checker) warn(about ast.Node, format string, args ...any) value {
 			args[i] = c.text(node)
 		}
 	}
-	warning := c.text(about) + ": " + fmt.Sprintf(format, args...)
-	if !slices.Contains(c.Warnings, warning) {
-		c.Warnings = append(c.Warnings, warning)
-	}
+	c.Mistake = c.text(about) + ": " + fmt.Sprintf(format, args...)
 	return value{}
 }
 

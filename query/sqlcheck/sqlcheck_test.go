@@ -36,7 +36,7 @@ func statementOf(s string) string {
 	return "SELECT " + s + " FROM pay; -- end"
 }
 
-// mistakes each have a part of their only warning.
+// mistakes each have a part of their refusal.
 var mistakes = [][2]string{
 	{"at >= current_date - 7", "current_date - 7: " + yearOnly + "write date(current_date, '-7 days')"},
 	{"now() + cents", "datetime(now(), '+N days')"},
@@ -53,6 +53,9 @@ var mistakes = [][2]string{
 	{"100.0 * sum(_bad) / nullif(count(*), 0)", "WHERE _bad_mature"},
 	{"1.0 * sum(cents) FILTER (WHERE _bad) / sum(cents)", "WHERE _bad_mature"},
 	{"SELECT avg(b) FROM (SELECT _bad AS b FROM pay)", "WHERE _bad_mature"},
+	{"SELECT avg(b) FROM (SELECT coalesce(_bad, 0) AS b FROM pay)", "WHERE _bad_mature"},
+	{"WITH g AS (SELECT sum(_bad) AS b, count(*) AS n FROM pay) SELECT 1.0 * b / n FROM g", "WHERE _bad_mature"},
+	{"SELECT avg(_bad) FROM pay -- WHERE _bad_mature", "WHERE _bad_mature"},
 	{"avg(at)", "unixepoch(at)"},
 	{"CAST(at AS DATE)", "write date(at)"},
 	{"CAST(data ->> 'at' AS timestamp with time zone)", "write datetime(data ->> 'at')"},
@@ -137,20 +140,19 @@ var mistakes = [][2]string{
 	{"WITH a(t) AS (SELECT at FROM pay) SELECT T - 1 FROM (SELECT * FROM a)", "'-1 days'"},
 	{"WITH d(x) AS (SELECT date('now') UNION SELECT x + 1 FROM d) SELECT * FROM d", "date(x, '+1 days')"},
 	{"SELECT * FROM generate_series('2024-03-01', '2024-04-01')", "86400"},
-	{"EXPLAIN SELECT count(*) FROM pay", "write EXPLAIN QUERY PLAN"},
 	{"EXPLAIN QUERY PLAN SELECT at - 1 FROM pay", "'-1 days'"},
 }
 
-func TestMistakesGetOneWarning(t *testing.T) {
+func TestMistakesAreRefused(t *testing.T) {
 	for _, test := range mistakes {
-		got := Check(statementOf(test[0]), payments, nil).Warnings
-		if len(got) != 1 || !strings.Contains(got[0], test[1]) || strings.Contains(got[0], "%!") {
+		got := Check(statementOf(test[0]), payments, nil).Mistake
+		if !strings.Contains(got, test[1]) || strings.Contains(got, "%!") {
 			t.Errorf("%s: got %q, want %q", test[0], got, test[1])
 		}
 	}
 }
 
-func TestCorrectStatementsGetNoWarning(t *testing.T) {
+func TestCorrectStatementsAreAccepted(t *testing.T) {
 	for _, correct := range []string{
 		"at >= date('now', '-7 days'), at > '2024-03', at < '2024-03-01T09:30:00+0100', at > :first, at IS NULL, at > ''",
 		"date(at, 'start of month', '+1 month'), date('now', '-1 month', 'floor'), date('2024-03-01', '+1 month')",
@@ -168,6 +170,9 @@ func TestCorrectStatementsGetNoWarning(t *testing.T) {
 		"count(*) OVER (ORDER BY unixepoch(at) RANGE 60 PRECEDING), coalesce(cents, 'none') = 'none'",
 		"at > date_trunc('day', now(), 'Asia/Tokyo'), date(timezone('Asia/Tokyo', date_trunc('day', at, 'Asia/Tokyo')))",
 		"date_trunc('day', at, 'UTC') = '2024-03-01', date(date_trunc('day', at, 'America/Lima'))",
+		"date('now', '-1 month', 'ceiling'), percentile_cont(amount, 0.5 / 100), CAST(cents AS TEXT) = 'a', data ->> '$' > 1",
+		"datetime(date_trunc('day', at, 'Asia/Tokyo')) = at, datetime(timezone(card, at)) > at, CAST(at AS TEXT) < '~'",
+		"SELECT avg(_bad) FROM pay p GROUP BY p._bad_mature",
 		"SELECT at - 1 FROM (SELECT unixepoch(at) AS at FROM pay)",
 		"SELECT avg(_bad), 1.0 * sum(_bad) / count(*) FROM pay WHERE _BAD_MATURE",
 		"sum(_bad), sum(_bad * cents) / 100.0, avg(cents) FILTER (WHERE _bad), avg(_failed), avg(cents)",
@@ -185,30 +190,40 @@ func TestCorrectStatementsGetNoWarning(t *testing.T) {
 		"WITH p AS (SELECT 100 AS width) SELECT cents / width FROM pay, p LIMIT 1 OFFSET (SELECT count(*) / 2 FROM pay)",
 		"SELECT d = 'total' FROM (SELECT date(at) d FROM pay UNION ALL SELECT 'total')",
 	} {
-		// The outer query's warning shows that the text was parsed.
+		// The outer query is checked last, and its mistake shows that the text was parsed.
 		statement := "SELECT now() - 1 FROM (" + strings.TrimSuffix(statementOf(correct), "; -- end") + ")"
 		got := Check(statement, payments, nil)
-		if len(got.Warnings) != 1 || got.Err != nil {
-			t.Errorf("%s: got %q, %v", correct, got.Warnings, got.Err)
+		if !strings.HasPrefix(got.Mistake, "now() - 1:") || got.Err != nil {
+			t.Errorf("%s: got %q, %v", correct, got.Mistake, got.Err)
 		}
 	}
 }
 
-func TestWholeNumbersAndJSONTextsGetNoWarning(t *testing.T) {
+func TestWholeNumbersAndJSONTextsAreAccepted(t *testing.T) {
 	got := Check(statementOf(`cents % 100, round(amount * 100) % 100, CAST(amount AS INT) % 2, date_part('hour', at) % 12,
 		cents % 2.0, percentile(amount, 95), percentile(amount, 1), failed = '[]', failed IN ('["a"]')`), payments, nil)
-	if got.Warnings != nil {
-		t.Errorf("got %q", got.Warnings)
+	if got.Mistake != "" {
+		t.Error(got.Mistake)
 	}
 }
 
-func TestNestedStarsAndWarningsAreBounded(t *testing.T) {
+func TestParameterMayBeASentinel(t *testing.T) {
+	for text, refused := range map[string]bool{"all": false, "1,000": true} {
+		parameters := []*sqlv1.Parameter{{Name: "n", Value: &sqlv1.Value{Kind: &sqlv1.Value_Text{Text: text}}}}
+		got := Check("SELECT 1 FROM pay WHERE :n = 'all' OR cents = :n", payments, parameters).Mistake
+		if (got != "") != refused {
+			t.Errorf("%s: got %q", text, got)
+		}
+	}
+}
+
+func TestNestedStarsAreBounded(t *testing.T) {
 	statement := "WITH t0 AS (SELECT * FROM pay)"
 	for i := range 60 {
 		statement += fmt.Sprintf(", t%d AS (SELECT *, *, now() - %[1]d FROM t%d)", i+1, i)
 	}
-	got := Check(statement+" SELECT 1", payments, nil).Warnings
-	if len(got) != maxWarnings {
+	got := Check(statement+" SELECT 1", payments, nil).Mistake
+	if !strings.HasPrefix(got, "now() - 1:") {
 		t.Errorf("got %q", got)
 	}
 }
@@ -218,10 +233,9 @@ func FuzzCheck(f *testing.F) {
 		f.Add(statementOf(test[0]))
 	}
 	f.Fuzz(func(t *testing.T, statement string) {
-		for _, warning := range Check(statement, payments, nil).Warnings {
-			if !utf8.ValidString(warning) || len(warning) > 1024 {
-				t.Errorf("got %q", warning)
-			}
+		got := Check(statement, payments, nil).Mistake
+		if !utf8.ValidString(got) || len(got) > 1024 {
+			t.Errorf("got %q", got)
 		}
 	})
 }

@@ -43,7 +43,7 @@ func (c *checker) sqliteTime(e *ast.FuncCall, first int, args []value, result cl
 	for i := first + 1; i < len(args); i++ {
 		problem := modifierProblem(e.Args[i], args[i], c.text(e.Args[first]))
 		if problem != "" {
-			return c.warn(e, "%s", problem)
+			return c.refuse(e, "%s", problem)
 		}
 	}
 	modifier := strings.ToLower(scale.literal)
@@ -51,17 +51,17 @@ func (c *checker) sqliteTime(e *ast.FuncCall, first int, args []value, result cl
 	n, _ := strconv.ParseFloat(at.literal, 64)
 	switch {
 	case at.isWord() && !validTime.MatchString(at.literal):
-		return c.warn(e, "the result is NULL, because SQLite cannot read this time; "+wantTime)
+		return c.refuse(e, "the result is NULL, because SQLite cannot read this time; "+wantTime)
 	case at.isTime() && modifier == "unixepoch":
-		return c.warn(e, "the result is NULL, because %v is already a time; remove 'unixepoch'", e.Args[first])
+		return c.refuse(e, "the result is NULL, because %v is already a time; remove 'unixepoch'", e.Args[first])
 	case unscaled && (at.class == unixTime || at.class == integer && at.literal == "" || n > maxJulianDay):
-		return c.warn(e, "a number is read as a Julian day; add the modifier 'unixepoch' for seconds or 'julianday' for "+
+		return c.refuse(e, "a number is read as a Julian day; add the modifier 'unixepoch' for seconds or 'julianday' for "+
 			"days, or quote a date, as in '2024-03-01'")
 	case scale.class == null && isEast(at.midnightIn) && result == date:
-		return c.warn(e, dayBefore)
+		return c.refuse(e, dayBefore)
 	case months.MatchString(modifier) && mayEndMonth(at) && !rounding.MatchString(argument(args, first+2).literal):
-		return c.warn(e, "a day that the other month lacks, such as the 31st, moves into the following month; "+
-			"add the modifier 'floor' after '%s', or put 'start of month' before it", scale.literal)
+		return c.refuse(e, "a day that the other month lacks, such as the 31st, moves into the following month; "+
+			"after '%s', add the modifier 'floor' for the month's last day, or 'ceiling' to accept that", scale.literal)
 	}
 	return value{class: result}
 }
@@ -124,11 +124,11 @@ func (c *checker) strftime(e *ast.FuncCall, args []value) value {
 	format, at := argument(args, 0), argument(args, 1)
 	switch {
 	case strings.Contains(at.literal, "%"):
-		return c.warn(e, "the result is NULL, because the format comes first; write strftime(%v, %v)", e.Args[1], e.Args[0])
+		return c.refuse(e, "the result is NULL, because the format comes first; write strftime(%v, %v)", e.Args[1], e.Args[0])
 	case format.literal != "" && (!strings.Contains(format.literal, "%") || !validFormat.MatchString(format.literal)):
-		return c.warn(e, "SQLite lacks this format; use %s", "%Y, %m, %d, %H, %M, %S, %w (weekday) or %V (week)")
+		return c.refuse(e, "SQLite lacks this format; use %s", "%Y, %m, %d, %H, %M, %S, %w (weekday) or %V (week)")
 	case len(args) == 2 && isEast(at.midnightIn) && dateFormat.MatchString(format.literal):
-		return c.warn(e, dayBefore)
+		return c.refuse(e, dayBefore)
 	}
 	return c.sqliteTime(e, 1, args, cmp.Or(formatClasses[format.literal], text))
 }

@@ -52,7 +52,7 @@ type value struct {
 	// json is set for a JSON column, and label names the hidden column of a label with the same name.
 	json  bool
 	label string
-	// mature is set for the column of a label, and names the one that marks its mature rows.
+	// mature is set for a column that has or is computed from a label, and names the one that marks its mature rows.
 	mature string
 	// array is set for a constant text that is a JSON array.
 	array bool
@@ -175,9 +175,16 @@ func parameterValues(parameters []*sqlv1.Parameter) map[string]value {
 	return values
 }
 
+// parameter returns an unknown value if the statement also has it as a constant, because it may then be a sentinel,
+// as in :shop = 'all' OR shop_number = :shop.
 func (c *checker) parameter(p *ast.BindParam) value {
+	name := p.Raw[1:]
 	if p.Kind == ast.ParamAnon {
-		return c.parameters["?"+strconv.Itoa(p.Number)]
+		name = "?" + strconv.Itoa(p.Number)
 	}
-	return c.parameters[p.Raw[1:]]
+	v := c.parameters[name]
+	if c.literals[v.literal] && !v.isTime() {
+		return value{}
+	}
+	return v
 }

@@ -208,7 +208,7 @@ func TestEntityTable(t *testing.T) {
 	f.expect(`SELECT p.id, c.spend FROM pay_payment p, generate_series(1, 2) JOIN pay_card c
 		ON c.key = p.card AND c._at = p.at GROUP BY 1, 2`, "1 100; 2 120; 3 620; 4 7; 5 1")
 	f.expect("SELECT 1 FROM pay_card WHERE _at < '2020-01-01'", "INVALID_SQL sql: _at of pay_card sets the end*")
-	f.expect("SELECT 1 FROM pay_card WHERE _at = '2019'", "INVALID_SQL sql: cannot compare _at*")
+	f.expect("SELECT 1 FROM pay_card WHERE _at = lower('2019')", "INVALID_SQL sql: cannot compare _at*")
 }
 
 func TestEventTables(t *testing.T) {

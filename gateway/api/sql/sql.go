@@ -5,6 +5,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -127,8 +131,8 @@ type sqlQuery struct {
 	input   sql.Input
 	started time.Time
 	steps   atomic.Uint64
-
-	warnings []string
+	// estimates has the columns in which the statement has read approximate values, as TABLE.COLUMN.
+	estimates sync.Map
 }
 
 type sqlRequest interface {
@@ -142,6 +146,7 @@ func (s *Service) withQuery(ctx context.Context, req sqlRequest, run func(*sqlQu
 	q := &sqlQuery{started: time.Now(),
 		input: sql.Input{Scanner: s.Scanner, Parameters: req.GetParameters(), Scanned: new(atomic.Uint64)}}
 	q.input.Progress = func() { q.steps.Add(1) }
+	q.input.Estimated = func(table, column string) { q.estimates.Store(table+"."+column, nil) }
 	if at := req.GetAt(); at != nil {
 		if !at.IsValid() {
 			return answer.Invalid(answer.InvalidTime, "at", "is not a valid timestamp")
@@ -171,6 +176,10 @@ func (s *Service) withQuery(ctx context.Context, req sqlRequest, run func(*sqlQu
 		return err
 	}
 	defer q.Close()
+	err = q.Check(req.GetParameters())
+	if err != nil {
+		return err
+	}
 	if _, streamed := req.(*sqlv1.StreamQueryRequest); streamed && q.NeedsHistory() {
 		exports := s.exports.Add(1)
 		defer s.exports.Add(-1)
@@ -179,7 +188,6 @@ func (s *Service) withQuery(ctx context.Context, req sqlRequest, run func(*sqlQu
 		}
 	}
 	q.ctx = ctx
-	q.warnings = q.Warnings(req.GetParameters())
 	pace.Resume(ctx) // after the wait for a slot
 	return run(q)
 }
@@ -212,6 +220,20 @@ func (q *sqlQuery) stats() *sqlv1.Stats {
 		Elapsed: durationpb.New(time.Since(q.started))}
 }
 
+// warnings marks the estimates of a finished run.
+func (q *sqlQuery) warnings() []string {
+	var columns []string
+	for column := range q.estimates.Range {
+		columns = append(columns, column.(string))
+	}
+	if columns == nil {
+		return nil
+	}
+	slices.Sort(columns)
+	return []string{fmt.Sprintf("the statement read estimates of %s; select _approximate to see in which rows, or "+
+		"aggregate the table of the events for exact values", strings.Join(columns, ", "))}
+}
+
 var errResponseFull = errors.New("the response is full")
 
 // querySQL is SQLService.Query.
@@ -222,7 +244,6 @@ func (s *Service) querySQL(ctx context.Context, req *sqlv1.QueryRequest) (*sqlv1
 	api.AllowTime(ctx, s.Limits.Timeout+s.BodyTimeout)
 	out, limit, total := &sqlv1.QueryResponse{}, int(cmp.Or(req.MaxRows, defaultSQLRows)), 0
 	return out, s.withQuery(ctx, req, func(q *sqlQuery) error {
-		out.Warnings = q.warnings
 		err := q.run(func(row *sqlv1.Row, size int) error {
 			if total += size; len(out.Rows) == limit || total > api.MaxPageBytes {
 				return errResponseFull
@@ -230,7 +251,9 @@ func (s *Service) querySQL(ctx context.Context, req *sqlv1.QueryRequest) (*sqlv1
 			out.Rows = append(out.Rows, row)
 			return nil
 		})
-		if out.Columns, out.Stats, out.Truncated = q.Columns, q.stats(), errors.Is(err, errResponseFull); out.Truncated {
+		out.Columns, out.Stats, out.Warnings = q.Columns, q.stats(), q.warnings()
+		out.Truncated = errors.Is(err, errResponseFull)
+		if out.Truncated {
 			return nil
 		}
 		return err

@@ -78,10 +78,13 @@ func (s *sqlSender) add(row *sqlv1.Row, size int) (err error) {
 }
 
 func (s *sqlSender) send() error {
-	response := &sqlv1.StreamQueryResponse{Columns: s.query.Columns, Warnings: s.query.warnings}
+	response := &sqlv1.StreamQueryResponse{Columns: s.query.Columns}
 	tick := time.Tick(sqlProgressEvery)
 	for more := true; ; {
 		response.Stats = s.query.stats()
+		if !more {
+			response.Warnings = s.query.warnings()
+		}
 		if err := s.srv.SendMsg(response); err != nil || !more {
 			return err
 		}

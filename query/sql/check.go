@@ -7,14 +7,19 @@ import (
 	"github.com/granary-dev/granary/query/sqlcheck"
 )
 
-// Warnings describes the likely mistakes in a valid statement, such as arithmetic on a time.
-func (c *Catalog) Warnings(statement string, parameters []*sqlv1.Parameter) []string {
-	return sqlcheck.Check(plainSpaces(statement), c.schema, parameters).Warnings
+// Check refuses a statement that SQLite would evaluate in a misleading way, such as arithmetic on a time. It is not
+// part of [Prepare], because it needs the parameters, and because a stored view must keep running.
+func (c *Catalog) Check(statement string, parameters []*sqlv1.Parameter) error {
+	mistake := sqlcheck.Check(plainSpaces(statement), c.schema, parameters).Mistake
+	if mistake != "" {
+		return invalid("%s", mistake)
+	}
+	return nil
 }
 
-// Warnings is [Catalog.Warnings] for this statement.
-func (s *Statement) Warnings(parameters []*sqlv1.Parameter) []string {
-	return sqlcheck.Check(s.text, s.catalog.schema, parameters).Warnings
+// Check is [Catalog.Check] for this statement.
+func (s *Statement) Check(parameters []*sqlv1.Parameter) error {
+	return s.catalog.Check(s.text, parameters)
 }
 
 func (c *Catalog) schema(table string) (columns []sqlcheck.Column) {
