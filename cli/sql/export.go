@@ -27,6 +27,7 @@ var bareTableName = regexp.MustCompile(`^[\w.:/-]+$`)
 type exportFlags struct {
 	path        string
 	force, sync bool
+	allowLoss   bool
 	csv, raw    bool
 	nanoseconds bool
 	types       map[string]sqlv1.ColumnType
@@ -46,12 +47,15 @@ the export fails. --type sets a column's type: integer, unsigned, real, boolean,
 Timestamps are truncated to microseconds, and a column with both integers and reals is written as reals. A warning says
 if that drops digits.
 
+A training set's label is written as NULL until its row is mature, because true labels arrive first. To get the
+labels as they are now, export a statement that names the column LABEL_mature.
+
 A FILE that ends in .csv gets CSV, as from "granary sql -o csv". Prefer Parquet for training: it keeps texts and types.
 
 A DIRECTORY that exists or ends in "/", or a URL as for "granary backup", gets a Parquet file for each day in UTC, as in
 day=2026-03-01/data.parquet. Spark, Trino and DuckDB read that as a partitioned table. The day is that of event_time or
 time, or of the column in --day-of. The export replaces whole days, and leaves the days for which it has no rows. It
-warns if a replaced day had more rows or values.
+fails if a day would lose rows or values, unless you pass --allow-loss.
 
 For a scheduled job, use --sync. It makes the directory or URL equal to a table of an app's events, decisions or
 features, with their labels. Erased and retracted rows are removed; expired rows and replaced columns stay. If rows are
@@ -115,6 +119,7 @@ rows, columns). --sync adds deletedDays, expiredRows, removedRows, renamedColumn
 		"`column` whose day names the file of a row (default event_time or time)")
 	cmd.Flags().BoolVar(&e.raw, "raw", false, "in CSV, do not put a ' before text that a spreadsheet would misread")
 	cmd.Flags().BoolVar(&e.force, "force", false, "replace the file, or the files of the exported days")
+	cmd.Flags().BoolVar(&e.allowLoss, "allow-loss", false, "with --force, also replace days that have more rows or values")
 	cmd.Flags().BoolVar(&e.sync, "sync", false, "update a copy of an app's table, rewriting only the days that changed")
 	cmd.Flags().BoolVar(&e.nanoseconds, "nanoseconds", false, "write timestamps in nanoseconds, which Spark cannot read")
 	cmd.Flags().Func("type", "set a column's type, as `column=type`; repeatable", e.setType)
@@ -157,22 +162,6 @@ func (c *sqlClient) export(ctx context.Context, request *sqlv1.StreamQueryReques
 	}
 	return c.Resultf(exportResult(e.path, info.Size(), rows, columns), "wrote %s and %s to %s (%s)",
 		cli.Plural(rows, "row"), cli.Plural(len(columns), "column"), cli.Plain(e.path), cli.BytesText(uint64(info.Size())))
-}
-
-// streamExport is [sqlClient.stream] with the warnings about a training set.
-func (c *sqlClient) streamExport(ctx context.Context, request *sqlv1.StreamQueryRequest, clearLine func(),
-	receive func(*sqlv1.StreamQueryResponse) error,
-) error {
-	var immature immatureRows
-	err := c.stream(ctx, request, func(r *sqlv1.StreamQueryResponse) error {
-		immature.add(r)
-		return receive(r)
-	})
-	if err == nil {
-		clearLine()
-		immature.warn(c.Err)
-	}
-	return err
 }
 
 func (c *sqlClient) writeCSV(ctx context.Context, request *sqlv1.StreamQueryRequest, e *exportFlags, file io.Writer,

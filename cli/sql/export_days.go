@@ -2,9 +2,9 @@ package sql
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
-	"slices"
 	"strings"
 
 	"github.com/granary-dev/granary/cli"
@@ -41,13 +41,16 @@ func (c *sqlClient) exportDays(ctx context.Context, request *sqlv1.StreamQueryRe
 		return err
 	}
 	defer spool.Close()
-	days.Replace = e.force
+	days.Replace, days.AllowLoss = e.force, e.allowLoss
 	line := c.NewLiveLine()
 	report, err := spool.WriteDays(ctx, days, func(phase string, rows int64) {
 		line.Show(fmt.Sprintf("%s row %s of %s", phase, cli.Count(rows+1), cli.Count(spool.Rows())))
 	})
 	line.Clear()
-	c.warnOfLosses(report.Losses)
+	if _, loses := errors.AsType[export.LossError](err); loses {
+		return cli.Fail("start the range at midnight, use --sync in a new directory to keep expired rows and the values of "+
+			"edited features, or pass --allow-loss", "%w", err)
+	}
 	if err != nil && report.Files > 0 {
 		return fmt.Errorf("only %s written; repeat the export with --force: %w", cli.Plural(report.Files, "day"), err)
 	} else if err != nil {
@@ -59,37 +62,6 @@ func (c *sqlClient) exportDays(ctx context.Context, request *sqlv1.StreamQueryRe
 			"union_by_name in DuckDB, or export all days again\n", report.Unshared)
 	}
 	return c.reportDays(store.String(), spool, report)
-}
-
-func (c *sqlClient) warnOfLosses(losses []export.Loss) {
-	var rows int64
-	var shrunk, blanked, columns []string
-	for _, l := range losses {
-		rows += l.Rows
-		columns = append(columns, l.Columns...)
-		if l.Rows > 0 {
-			shrunk = append(shrunk, l.Day)
-		}
-		if len(l.Columns) > 0 {
-			blanked = append(blanked, l.Day)
-		}
-	}
-	if len(shrunk) > 0 {
-		fmt.Fprintf(c.Err, "warning: the export lacks %s that the replaced files had, on %s; if its range cuts a day, "+
-			"export that day again from midnight, or use --sync\n", cli.Plural(rows, "row"), daysText(shrunk))
-	}
-	if len(blanked) > 0 {
-		slices.Sort(columns)
-		fmt.Fprintf(c.Err, "warning: the export lacks values of the columns %q that the replaced files had, on %s; "+
-			"--sync keeps the values of edited features\n", slices.Compact(columns), daysText(blanked))
-	}
-}
-
-func daysText(days []string) string {
-	if len(days) == 1 {
-		return days[0]
-	}
-	return fmt.Sprintf("%s from %s to %s", cli.Plural(len(days), "day"), days[0], days[len(days)-1])
 }
 
 func (c *sqlClient) reportDays(target string, spool *export.Spool, report export.DaysReport) error {

@@ -1,59 +1,66 @@
 package sql
 
 import (
+	"context"
 	"fmt"
-	"io"
 	"slices"
+	"strings"
 
 	"github.com/granary-dev/granary/cli"
 	"github.com/granary-dev/granary/grains/app/spec"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 )
 
-// immatureRows finds the rows of a training set that would teach a model that recent events are true.
-type immatureRows struct{ labels []*immatureLabel }
-
-// immatureLabel has the indexes of a label's columns, and the counts of its immature rows.
-type immatureLabel struct {
-	name                             string
-	value, mature                    int
-	positives, negatives, unlabelled int64
-}
-
-func (m *immatureRows) add(r *sqlv1.StreamQueryResponse) {
-	for i, label := range r.Columns { // only the first response has them
-		mature := slices.IndexFunc(r.Columns, func(c *sqlv1.Column) bool { return c.Name == label.Name+spec.MatureSuffix })
-		if mature >= 0 && r.Columns[mature].Type == sqlv1.ColumnType_COLUMN_TYPE_BOOLEAN {
-			m.labels = append(m.labels, &immatureLabel{name: label.Name, value: i, mature: mature})
+// streamExport is [sqlClient.stream] without the labels of a training set's young rows. Often only the true ones have
+// arrived, and those would teach a model that recent events are true.
+func (c *sqlClient) streamExport(ctx context.Context, request *sqlv1.StreamQueryRequest, clearLine func(),
+	receive func(*sqlv1.StreamQueryResponse) error,
+) error {
+	var labels []*maturingLabel
+	err := c.stream(ctx, request, func(r *sqlv1.StreamQueryResponse) error {
+		labels = append(labels, maturingLabels(request.Sql, r.Columns)...) // only the first response has columns
+		for _, l := range labels {
+			l.withhold(r.Rows)
+		}
+		return receive(r)
+	})
+	clearLine()
+	for _, l := range labels {
+		if err == nil && l.withheld > 0 {
+			fmt.Fprintf(c.Err, "note: left out %s of %q, whose rows are not yet mature; a statement that names "+
+				"%s keeps them\n", cli.Plural(l.withheld, "label"), l.name, l.name+spec.MatureSuffix)
 		}
 	}
-	for _, l := range m.labels {
-		for _, row := range r.Rows {
-			l.add(row.Values)
-		}
-	}
+	return err
 }
 
-func (l *immatureLabel) add(row []*sqlv1.Value) {
-	switch {
-	case row[l.mature].GetInteger() != 0:
-	case row[l.value].GetKind() == nil:
-		l.unlabelled++
-	case row[l.value].GetInteger() != 0:
-		l.positives++
-	default:
-		l.negatives++
-	}
+// maturingLabel has the indexes of a label's column and of the one that marks its mature rows.
+type maturingLabel struct {
+	name          string
+	value, mature int
+	withheld      int64
 }
 
-// warn says nothing if the immature rows have all their labels, of both values.
-func (m *immatureRows) warn(w io.Writer) {
-	for _, l := range m.labels {
-		if l.positives == 0 || l.unlabelled == 0 && l.negatives > 0 {
-			continue
+// maturingLabels omits a label if the statement names its column of mature rows, and so allows for the others.
+func maturingLabels(statement string, columns []*sqlv1.Column) (labels []*maturingLabel) {
+	for i, label := range columns {
+		name := label.Name + spec.MatureSuffix
+		mature := slices.IndexFunc(columns, func(c *sqlv1.Column) bool {
+			return c.Name == name && c.Type == sqlv1.ColumnType_COLUMN_TYPE_BOOLEAN
+		})
+		isLabel := mature >= 0 && label.Type == sqlv1.ColumnType_COLUMN_TYPE_INTEGER
+		if isLabel && !strings.Contains(strings.ToLower(statement), strings.ToLower(name)) {
+			labels = append(labels, &maturingLabel{name: label.Name, value: i, mature: mature})
 		}
-		fmt.Fprintf(w, "warning: column %q: %s not yet mature (%s true, %s false); true labels arrive first, so train "+
-			"only on the rows with %s\n", l.name, cli.Plural(l.positives+l.negatives+l.unlabelled, "row"),
-			cli.Count(l.positives), cli.Count(l.negatives), l.name+spec.MatureSuffix)
+	}
+	return labels
+}
+
+func (l *maturingLabel) withhold(rows []*sqlv1.Row) {
+	for _, row := range rows {
+		if row.Values[l.mature].GetInteger() == 0 && row.Values[l.value].GetKind() != nil {
+			row.Values[l.value] = &sqlv1.Value{}
+			l.withheld++
+		}
 	}
 }

@@ -24,7 +24,7 @@ func (e *exportFlags) checkSync(cmd *cobra.Command, args []string) error {
 	if len(args) != 1 || args[0] == "-" || !bareTableName.MatchString(args[0]) {
 		return cli.Usage(cmd, "--sync takes the name of a table, not a statement; it adds the labels of decisions itself")
 	}
-	for _, flag := range []string{"at", "day-of", "file", "nanoseconds", "param", "type"} {
+	for _, flag := range []string{"allow-loss", "at", "day-of", "file", "nanoseconds", "param", "type"} {
 		if cmd.Flags().Changed(flag) {
 			return cli.Usage(cmd, "--sync copies the table as it is, so it takes no --%s", flag)
 		}
@@ -74,14 +74,6 @@ func (c *sqlClient) queryForSync(ctx context.Context, statement string, add func
 }
 
 func (c *sqlClient) reportSync(target string, r export.SyncReport) error {
-	for _, name := range slices.Sorted(maps.Keys(r.Renamed)) {
-		fmt.Fprintf(c.Err, "warning: after an edit of the app, the earlier values of column %q are now in %q\n",
-			name, r.Renamed[name])
-	}
-	if r.IncompleteRows > 0 {
-		fmt.Fprintf(c.Err, "warning: wrote %s with incomplete values, which the column _incomplete lists\n",
-			cli.Plural(r.IncompleteRows, "row"))
-	}
 	for _, entity := range r.KeptKeysOf {
 		fmt.Fprintf(c.Err, "warning: expired rows of other owners still name a deleted %s; if that is a person, "+
 			"repeat the deletion with --with-owners and sync again\n", entity)
@@ -104,6 +96,12 @@ func (c *sqlClient) reportSync(target string, r export.SyncReport) error {
 	}
 	if r.ExpiredRows > 0 {
 		details += "; kept " + cli.Plural(r.ExpiredRows, "expired row")
+	}
+	if r.IncompleteRows > 0 {
+		details += "; _incomplete marks " + cli.Plural(r.IncompleteRows, "written row")
+	}
+	for _, name := range slices.Sorted(maps.Keys(r.Renamed)) {
+		details += fmt.Sprintf("; the earlier values of %q are now in %q", name, r.Renamed[name])
 	}
 	return c.Resultf(result, "synced %s to %s: %s written (%s), %s unchanged%s", cli.Plural(r.Rows, "row"),
 		cli.Plain(target), cli.Plural(r.Written, "day"), cli.BytesText(uint64(r.Bytes)), cli.Count(r.Kept), details)

@@ -31,6 +31,8 @@ type Days struct {
 	Key string
 	// Replace allows the export to replace the files of its days.
 	Replace bool
+	// AllowLoss allows it to replace a file by one with fewer rows or values.
+	AllowLoss bool
 }
 
 // DaysReport describes the files of an export.
@@ -95,7 +97,8 @@ func dayOfFile(name string) string {
 	return day
 }
 
-// WriteDays replaces each file at once, and leaves those of other days. It writes nothing if a file is in the way.
+// WriteDays replaces each file at once, and leaves those of other days. It writes nothing if a file is in the way,
+// or has more than its replacement.
 func (s *Spool) WriteDays(ctx context.Context, d *Days, progress func(phase string, rows int64)) (DaysReport, error) {
 	var sorted extsort.Sorter
 	defer sorted.Close()
@@ -110,6 +113,9 @@ func (s *Spool) WriteDays(ctx context.Context, d *Days, progress func(phase stri
 	losses, err := d.losses(ctx, replaced, files, s.columns)
 	if err != nil {
 		return DaysReport{}, err
+	}
+	if len(losses) > 0 && !d.AllowLoss {
+		return DaysReport{}, LossError(losses)
 	}
 	w, err := newDayWriter(d.Store, s.columns)
 	if err != nil {

@@ -23,6 +23,19 @@ type Loss struct {
 	Columns []string `json:"columns,omitempty"`
 }
 
+// LossError has the days in which an export would lose data. The export has written nothing.
+type LossError []Loss
+
+func (e LossError) Error() string {
+	first := e[0]
+	lost := fmt.Sprintf("%d of its rows", first.Rows)
+	if first.Rows == 0 {
+		lost = fmt.Sprintf("values of the columns %q", first.Columns)
+	}
+	return fmt.Sprintf("the export lacks data that %d of the existing days have, so nothing was written; %s would lose %s",
+		len(e), first.Day, lost)
+}
+
 // daySummary describes the new rows of a day.
 type daySummary struct {
 	rows        int64

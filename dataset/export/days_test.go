@@ -18,10 +18,10 @@ import (
 
 // writeDays exports pairs of a time and a number.
 func writeDays(t *testing.T, store archive.Store, replace bool, all ...*sqlv1.Value) (DaysReport, error) {
-	return writeColumn(t, store, "n", replace, all...)
+	return writeColumn(t, store, "n", replace, false, all...)
 }
 
-func writeColumn(t *testing.T, store archive.Store, name string, replace bool, all ...*sqlv1.Value,
+func writeColumn(t *testing.T, store archive.Store, name string, replace, allowLoss bool, all ...*sqlv1.Value,
 ) (DaysReport, error) {
 	columns := []*sqlv1.Column{{Name: "time"}, {Name: name}}
 	s, err := NewSpool(columns, nil, false)
@@ -32,7 +32,7 @@ func writeColumn(t *testing.T, store archive.Store, name string, replace bool, a
 	}
 	days, err := NewDays(store, columns, "")
 	must(t, err)
-	days.Replace = replace
+	days.Replace, days.AllowLoss = replace, allowLoss
 	return s.WriteDays(t.Context(), days, func(string, int64) {})
 }
 
@@ -88,12 +88,12 @@ func TestExportChecksTheDaysThatItKeeps(t *testing.T) {
 	must(t, err)
 	want := describeDays(t, store)
 	for name, refusal := range map[string]string{"n": `column "n" is DOUBLE, but INT`, "day": `"partition_day"`} {
-		_, err = writeColumn(t, store, name, false, second, double(.5))
+		_, err = writeColumn(t, store, name, false, false, second, double(.5))
 		if err == nil || !strings.Contains(err.Error(), refusal) || describeDays(t, store) != want {
 			t.Errorf("%s: got %v", name, err)
 		}
 	}
-	report, err := writeColumn(t, store, "m", false, second, double(.5))
+	report, err := writeColumn(t, store, "m", false, false, second, double(.5))
 	if err != nil || fmt.Sprint(report.Unshared) != "[m n]" {
 		t.Errorf("got %+v, %v", report, err)
 	}
@@ -132,7 +132,7 @@ func TestQuietDaysShareTheTypesOfBusyOnes(t *testing.T) {
 	}
 }
 
-func TestExportReportsWhatItsDaysLose(t *testing.T) {
+func TestExportLosesDataOnlyIfAllowed(t *testing.T) {
 	early, late, one := text("2024-03-01 01:00:00.0000005"), march(1), integer(1)
 	for _, c := range []struct {
 		rows values
@@ -146,7 +146,13 @@ func TestExportReportsWhatItsDaysLose(t *testing.T) {
 		store := archive.NewDir(vfs.NewMem(), "lake")
 		_, err := writeDays(t, store, false, early, one, late, one)
 		must(t, err)
-		report, err := writeDays(t, store, true, c.rows...)
+		before := describeDays(t, store)
+		_, err = writeDays(t, store, true, c.rows...)
+		_, refused := errors.AsType[LossError](err)
+		if refused != (c.want != "[]") || refused && describeDays(t, store) != before {
+			t.Errorf("%s: got %v and\n%s", c.want, err, describeDays(t, store))
+		}
+		report, err := writeColumn(t, store, "n", true, true, c.rows...)
 		if err != nil || fmt.Sprint(report.Losses) != c.want {
 			t.Errorf("got %v, %v; want %s", report.Losses, err, c.want)
 		}

@@ -88,7 +88,11 @@ func (f syncFixture) expect(days, expired string) {
 		} else {
 			f.sync(table, days)
 		}
-		f.run("export", "SELECT *"+hidden+" FROM "+table, "--to", "table.parquet", "--force")
+		statement := "SELECT *" + hidden + " FROM " + table
+		if table == "shop_pay_features" {
+			statement += " WHERE fraud_mature IS NOT NULL" // like the copy, it keeps the labels of young rows
+		}
+		f.run("export", statement, "--to", "table.parquet", "--force")
 		got := f.duck(f.t, `WITH expected AS (SELECT COLUMNS(lambda c: c != '_incomplete'),
 				make_timestamp(epoch_us(event_time))::DATE FROM 'table.parquet'),
 			copied AS (SELECT COLUMNS(lambda c: c !~ '_granary_row|_incomplete|.*_v\d') FROM '`+table+`/*/*.parquet')
