@@ -102,6 +102,8 @@ type layout struct {
 	days    Days
 	// id and incomplete are indexes of columns. The latter is -1 in a table of events.
 	id, incomplete int
+	// labelledOwner is the index of [sqlvalue.LabelledOwnerColumn], or -1.
+	labelledOwner int
 	// labelTimes has the index of each label's time, by that of the label.
 	labelTimes map[int]int
 }
@@ -113,6 +115,7 @@ func newLayout(s *syncState, table *sqlv1.DescribeSyncResponse) *layout {
 	l := &layout{state: s, days: Days{Key: s.Key, Column: byRole(sqlv1.SyncRole_SYNC_ROLE_EVENT_TIME)},
 		id: byRole(sqlv1.SyncRole_SYNC_ROLE_ROW_ID), incomplete: byRole(sqlv1.SyncRole_SYNC_ROLE_INCOMPLETE),
 		labelTimes: map[int]int{}}
+	l.labelledOwner = l.index(sqlvalue.LabelledOwnerColumn)
 	named := []*sqlv1.Column{{Name: s.Key}} // a later column with the key's name gets a suffix
 	for _, c := range s.Columns {
 		named = append(named, &sqlv1.Column{Name: c.Name})

@@ -99,10 +99,23 @@ func rowID(arrived int64, owner string) string {
 	return fmt.Sprintf("%d/0/%s", arrived, (&url.URL{Path: owner}).EscapedPath())
 }
 
-// addExpired keeps a row unless it names an erased person.
+// erasableIDs returns [people.idsOf], and then any id that is removed if the event that the row labels was erased.
+func (r *syncRun) erasableIDs(id string, row *sqlv1.Row) []string {
+	ids, column := r.people.idsOf(id, row), r.layout.labelledOwner
+	if column < 0 || row.Values[column].GetKind() == nil {
+		return ids
+	}
+	return append(ids, fmt.Sprintf("%d/0/%s", journalTime(id), row.Values[column].GetText()))
+}
+
+// addExpired keeps a row unless it names an erased person, or labels an erased event.
 func (m *merger) addExpired(ctx context.Context, old *copiedRow) error {
-	ids := m.people.idsOf(m.idOf(old.Row), old.Row)
+	ids := m.erasableIDs(m.idOf(old.Row), old.Row)
 	return m.keyChecker.add(ctx, ids, rowBytes(old.Row), func(removed []bool) error {
+		if slices.Contains(removed[2*len(m.people.targets):], true) {
+			m.report.RemovedRows++
+			return nil
+		}
 		kept := m.report.KeptKeysOf
 		for i, t := range m.people.targets {
 			if removed[2*i] {
@@ -124,6 +137,9 @@ func (r *syncRun) selectErased(ctx context.Context, d *syncDay, c *removalChecke
 		return err
 	}
 	read := []int{r.layout.id}
+	if r.layout.labelledOwner >= 0 {
+		read = append(read, r.layout.labelledOwner)
+	}
 	for _, t := range r.people.targets {
 		for _, field := range t.KeyFields {
 			if column, found := r.people.columns[field]; found && !slices.Contains(read, column) {
@@ -141,7 +157,7 @@ func (r *syncRun) selectErased(ctx context.Context, d *syncDay, c *removalChecke
 			whole.Values[column] = row.Values[i]
 		}
 		id := row.Values[0].GetText()
-		return c.add(ctx, append(r.people.idsOf(id, whole), id), 0, func(removed []bool) error {
+		return c.add(ctx, append(r.erasableIDs(id, whole), id), 0, func(removed []bool) error {
 			if slices.Contains(removed, true) {
 				d.merged = &mergedDay{}
 			}

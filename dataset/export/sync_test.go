@@ -253,6 +253,25 @@ func TestSyncRemovesTheExpiredRowsOfAnErasedPerson(t *testing.T) {
 	f.expect(0, "n", "n=2, n=4")
 }
 
+func TestSyncErasesExpiredLabelsWithTheOwnerOfTheirEvent(t *testing.T) {
+	f := newFakeTable(t)
+	f.described.Columns = append(f.described.Columns,
+		&sqlv1.SyncColumn{Name: sqlvalue.LabelledOwnerColumn, Type: sqlv1.ColumnType_COLUMN_TYPE_TEXT})
+	early, late, other := f.add(1, 1), f.add(2, 2), f.add(3, 3)
+	for id, owner := range map[string]string{early: "#a", late: "#a", other: "#b"} {
+		f.rows[id][sqlvalue.LabelledOwnerColumn] = text(owner)
+	}
+	f.sync()
+	f.expire(early)
+	f.expire(other)
+	delete(f.rows[late], sqlvalue.LabelledOwnerColumn) // its payment has expired
+	f.expect(0, "n", "n=1, n=2, n=3")
+	f.erase("#a")
+	f.expect(0, "n", "n=2, n=3")
+	f.expire(late)
+	f.expect(0, "n", "n=3")
+}
+
 func TestSyncReportsThatRowsExpiredBetweenTwoRuns(t *testing.T) {
 	f, hour := newFakeTable(t), func(n int) time.Time { return time.Date(2024, time.April, 1, n, 0, 0, 0, time.UTC) }
 	f.add(1, 1)

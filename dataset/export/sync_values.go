@@ -59,7 +59,8 @@ func sourceOf(c syncColumn, stored []syncColumn) int {
 // restore gives a row of the table the values of its copy that the table has lost.
 func (l *layout) restore(row, old *sqlv1.Row) {
 	for i, c := range l.state.Columns {
-		if c.retired() && old.Values[i].GetKind() != nil {
+		lost := c.retired() || i == l.labelledOwner && row.Values[i].GetKind() == nil
+		if lost && old.Values[i].GetKind() != nil {
 			row.Values[i] = old.Values[i]
 		}
 	}

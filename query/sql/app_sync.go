@@ -70,7 +70,7 @@ func (s *Synced) syncTable() *Table {
 	t := *s.table
 	t.Name, t.names, t.synced, t.groupable = "", nil, nil, nil
 	t.NeedsHistory, t.unlisted = true, true
-	t.columns = append(slices.Clone(t.columns), rowIDColumn)
+	t.columns = append(slices.Concat(t.columns, s.labelledOwnerColumn()), rowIDColumn)
 	t.source = s.rows
 	if s.kind == appplan.DecisionTable {
 		t.columns[approximateSlot].name = replacedColumn // a read of that slot gets all journaled values
@@ -81,10 +81,14 @@ func (s *Synced) syncTable() *Table {
 func (s *Synced) rows(ctx context.Context, r *read) iter.Seq2[batch, error] {
 	r.s.run.Scanner = gapSkipper{s.app.Scanner}
 	replaced := s.kind == appplan.DecisionTable && r.uses(approximateSlot)
+	owners := s.labelledOwnerColumn() != nil && r.uses(len(s.event.Fields))
 	return func(yield func(batch, error) bool) {
 		for b, err := range s.table.source(ctx, r) {
 			for i := 0; replaced && err == nil && i < len(b.rows); i++ {
 				b.values[i][approximateSlot] = s.replacedValues(&b.rows[i])
+			}
+			if owners && err == nil {
+				err = s.addLabelledOwners(ctx, b)
 			}
 			if !yield(b, err) {
 				return
@@ -137,7 +141,8 @@ func (s *Synced) Describe(ctx context.Context) (_ *sqlv1.DescribeSyncResponse, e
 	return out, err
 }
 
-// columns returns those of SELECT *, the labels with their times, _incomplete, a training set's _id, and the row id.
+// columns returns those of SELECT *, the labels with their times, _incomplete, a training set's _id, the labelled
+// event's owner, and the row id.
 func (s *Synced) columns() (all []*sqlv1.SyncColumn) {
 	var hidden []*sqlv1.SyncColumn
 	for _, c := range s.table.columns {
@@ -151,6 +156,9 @@ func (s *Synced) columns() (all []*sqlv1.SyncColumn) {
 		} else if s.isLabel(c) || s.isLabelledID(c) || described.Role == sqlv1.SyncRole_SYNC_ROLE_INCOMPLETE {
 			hidden = append(hidden, described)
 		}
+	}
+	for _, c := range s.labelledOwnerColumn() {
+		hidden = append(hidden, &sqlv1.SyncColumn{Name: c.name, Type: declaredTypes[c.declared]})
 	}
 	id := &sqlv1.SyncColumn{Name: rowIDColumn.name, Type: declaredTypes[typeText], Role: sqlv1.SyncRole_SYNC_ROLE_ROW_ID}
 	return append(slices.Concat(all, hidden), id)

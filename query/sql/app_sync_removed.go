@@ -39,8 +39,9 @@ func ownerInID(key string) string {
 // syncedRow is a parsed row id.
 type syncedRow struct {
 	entities.RecordID
-	time    int64
-	removed bool
+	ownerHash uint64
+	time      int64
+	removed   bool
 }
 
 func parseRowID(appName, id string) (syncedRow, bool) {
@@ -52,6 +53,10 @@ func parseRowID(appName, id string) (syncedRow, bool) {
 	seq, seqErr := strconv.ParseUint(parts[1], 10, 64)
 	owner, ownerErr := url.PathUnescape(parts[2])
 	row := syncedRow{RecordID: entities.RecordID{Owner: appName + "/" + owner, Seq: seq}, time: at}
+	row.ownerHash = app.KeyHash(row.Owner)
+	if strings.HasPrefix(parts[2], hashedOwner[:1]) {
+		_, ownerErr = fmt.Sscanf(parts[2], hashedOwner, &row.ownerHash)
+	}
 	return row, errors.Join(timeErr, seqErr, ownerErr) == nil
 }
 
@@ -78,7 +83,7 @@ func (s *Synced) FindRemoved(ctx context.Context, req *sqlv1.FindRemovedRowsRequ
 	erased, err := s.erasures(ctx, req.ErasedFrom)
 	out := &sqlv1.FindRemovedRowsResponse{}
 	for i, row := range rows {
-		if row.removed || row.time <= erased[app.KeyHash(row.Owner)] {
+		if row.removed || row.time <= erased[row.ownerHash] {
 			out.Rows = append(out.Rows, req.Rows[i])
 		}
 	}

@@ -53,6 +53,20 @@ func TestSyncExplainsEachMissingRow(t *testing.T) {
 	}
 }
 
+func TestSyncLinksALabelToTheOwnerOfItsEvent(t *testing.T) {
+	f := start(t, checkedApp)
+	f.Send("payment", `{"id":1,"card":"ada"}`, `{"id":2,"card":"bob"}`)
+	f.Send("chargeback", `{"id":1}`, `{"id":2}`)
+	const table = "app:pay/chargeback"
+	ids := f.query(`SELECT '1/0/' || _granary_labelled FROM "sync:` + table + `" ORDER BY id`)
+	f.must(f.DeleteEntity(t.Context(), &appv1.DeleteEntityRequest{App: f.App, Entity: "card", Key: "ada"}))
+	removed, err := sqlv1.NewSyncServiceClient(f.server.Conn).FindRemovedRows(t.Context(),
+		&sqlv1.FindRemovedRowsRequest{Table: table, Rows: ids, OnlyErased: true})
+	if err != nil || len(ids) != 2 || !slices.Equal(removed.Rows, ids[:1]) || strings.Contains(ids[0], "ada") {
+		t.Errorf("of %q, %q are removed: %v", ids, removed.GetRows(), err)
+	}
+}
+
 func TestSyncListsRetractedLabels(t *testing.T) {
 	f, first, _ := startRanked(t)
 	const shown = `"sync:retracted:features:store/home_shown"`
