@@ -76,22 +76,6 @@ func (c caller) askJSON(grain, event, payload string) {
 		fmt.Sprintf(`{"event":{"grain":%q,"type":%q,"json":%s}}`, grain, event, payload))
 }
 
-func TestSQLWarnings(t *testing.T) {
-	t.Parallel()
-	admin := startSecured(t).admin
-	client, ctx := sqlv1.NewSQLServiceClient(admin.conn), admin.sqlContext()
-	const statement = "SELECT date('now', ?)"
-	for modifier, want := range map[string]int{"-1 week": 1, "-7 days": 0} {
-		parameters := []*sqlv1.Parameter{{Value: &sqlv1.Value{Kind: &sqlv1.Value_Text{Text: modifier}}}}
-		whole := orPanic(client.Query(ctx, &sqlv1.QueryRequest{Sql: statement, Parameters: parameters}))
-		stream := orPanic(client.StreamQuery(ctx, &sqlv1.StreamQueryRequest{Sql: statement, Parameters: parameters}))
-		first := orPanic(stream.Recv())
-		if len(whole.Warnings) != want || !slices.Equal(first.Warnings, whole.Warnings) {
-			t.Errorf("%s: got %q and %q", modifier, whole.Warnings, first.Warnings)
-		}
-	}
-}
-
 func TestSQLTablesAndRoles(t *testing.T) {
 	t.Parallel()
 	s := startSecured(t, boxes.MustDefine())

@@ -38,8 +38,7 @@ test('tables are browsed, and results are paged and charted', async ({ page, exp
   await screenshot(page, 'sql-bars');
 
   await run(page, 'SELECT count(*) FROM account_charged WHERE event_time >= current_date - 7');
-  await expect(result.getByRole('list', { name: 'Warnings' })).toContainText('days');
-  await screenshot(page, 'sql-warning');
+  await expect(result.getByRole('alert')).toContainText('days');
 });
 
 test('starter queries run on the tables in use, and the other tables are hidden', async ({ page, demo }) => {

@@ -34,7 +34,7 @@ _PLACEHOLDER = re.compile(
 
 
 class SqlWarning(UserWarning):
-    """A statement ran, but probably does not mean what its author intended."""
+    """A statement ran, but has read estimates."""
 
 
 @dataclass(frozen=True)
@@ -52,7 +52,7 @@ class Table:
     columns: list[Column]
     rows: list[tuple[Any, ...]]
     warnings: list[str] = field(default_factory=list, compare=False)
-    """Likely mistakes in the statement. Each is also issued as a `SqlWarning`."""
+    """Notes that name the columns with estimates. Each is also issued as a `SqlWarning`."""
 
     def __iter__(self) -> Iterator[tuple[Any, ...]]:
         return iter(self.rows)

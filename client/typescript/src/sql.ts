@@ -24,7 +24,7 @@ export class Table {
   constructor(
     readonly columns: Column[],
     readonly rows: SqlValue[][],
-    /** Likely mistakes in the statement, each with the spelling that works. */
+    /** Notes that name the columns with estimates. */
     readonly warnings: string[] = [],
   ) {}
 
