@@ -11,7 +11,7 @@ import (
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 )
 
-func TestQueriesThatDependOnArrivalAreRefused(t *testing.T) {
+func TestMisleadingQueriesAreRefused(t *testing.T) {
 	n, ctx := startViews(t), t.Context()
 	orPanic(n.CreateTopic(ctx, &pb.CreateTopicRequest{Topic: &pb.Topic{Name: "fares"}}))
 	const counting = `SELECT key FROM t GROUP BY key HAVING count(*) >= 3`
@@ -29,6 +29,7 @@ func TestQueriesThatDependOnArrivalAreRefused(t *testing.T) {
 		{&sqlv1.ContinuousQuery{Sql: `SELECT key FROM t LEFT JOIN loop USING (key)`}, "<nil>"},
 		{&sqlv1.ContinuousQuery{Sql: `SELECT key FROM t WHERE (SELECT count(*) FROM json_each(t.data)) > 1`}, "<nil>"},
 		{perMinute(counting, 0), "<nil>"},
+		{perMinute(`SELECT :window_end - max(time) FROM t`, 0), "unixepoch(:window_end) - unixepoch(max(time))"},
 	} {
 		_, followed := orPanic(n.client().Follow(ctx, &sqlv1.FollowRequest{Query: c.query})).Recv()
 		for _, err := range []error{n.create(fmt.Sprint("v", i), c.query), followed} {
@@ -44,7 +45,7 @@ func TestStoredViewThatIsNowRefusedKeepsRunning(t *testing.T) {
 	n.want("", n.create("model", &sqlv1.ContinuousQuery{Sql: `SELECT key FROM t`}))
 	b := broker.New(n.options.Catalog, n.process.Node().Router(), shardcall.SystemClock{})
 	d := orPanic(b.View(ctx, "model"))
-	d.Name, d.Query.Sql = "stored", `SELECT count(*) AS n FROM t`
+	d.Name, d.Query.Sql = "stored", `SELECT count(*) / count(*) AS n FROM t`
 	orPanic(b.CreateView(ctx, d))
 	n.publish("a")
 	n.wantRows("stored", ` {"n":1}`)

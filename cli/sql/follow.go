@@ -113,7 +113,6 @@ func (p *followPrinter) print(r *sqlv1.FollowResponse) (done bool, _ error) {
 		p.writer = p.newRowWriter(r.Columns)
 	}
 	p.line.Clear()
-	printWarnings(p.App, r.Warnings)
 	for _, row := range r.Rows {
 		if err := p.writer.row(row.Values); err != nil {
 			return false, err

@@ -179,7 +179,9 @@ func (c *sqlClient) stream(ctx context.Context, request *sqlv1.StreamQueryReques
 		if !c.limited {
 			timer.Stop()
 		}
-		printWarnings(c.App, r.Warnings)
+		for _, warning := range r.Warnings {
+			fmt.Fprintln(c.Err, "warning:", cli.Plain(warning))
+		}
 		if err := receive(r); err != nil {
 			return err
 		}

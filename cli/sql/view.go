@@ -128,19 +128,12 @@ JSON output: name, existed.`,
 			case !r.Existed && r.TopicExisted:
 				fmt.Fprintf(a.Err, "note: topic %s already exists; the rows are added to its messages\n", args[0])
 			}
-			printWarnings(a, r.Warnings)
 			return a.Result(map[string]any{"name": args[0], "existed": r.Existed}, cli.CreatedText("view "+args[0], r.Existed))
 		},
 	}
 	in.addTo(cmd)
 	flags.addTo(cmd)
 	return cmd
-}
-
-func printWarnings(a *cli.App, warnings []string) {
-	for _, warning := range warnings {
-		fmt.Fprintln(a.Err, "warning:", cli.Plain(warning))
-	}
 }
 
 func viewListCommand(a *cli.App, t *cli.Target) *cobra.Command {

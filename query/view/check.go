@@ -1,6 +1,7 @@
 package view
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/granary-dev/granary/cluster/routing/answer"
@@ -34,7 +35,12 @@ func checkComplete(q *sqlv1.ContinuousQuery, catalog *sql.Catalog) error {
 	}
 }
 
-// Warnings returns the likely mistakes in a stored view, or none while its tables cannot be listed.
+// check refuses a new query whose result would mislead.
+func (q *query) check(catalog *sql.Catalog) error {
+	return cmp.Or(checkComplete(q.settings, catalog), catalog.Check(q.settings.Sql, q.parameters(&window{})))
+}
+
+// Warnings says why a stored view could not be created again. It returns nothing while its tables cannot be listed.
 // [Service.Describe] omits them, so that a listing need not load the tables of every view.
 func (s *Service) Warnings(ctx context.Context, d *viewv1.Definition) []string {
 	catalog, err := s.Catalog(ctx, d.Query.Sql)
@@ -42,10 +48,9 @@ func (s *Service) Warnings(ctx context.Context, d *viewv1.Definition) []string {
 		return nil
 	}
 	q := &query{settings: d.Query}
-	catalog = catalog.Pinned(d.Tables)
-	warnings := catalog.Warnings(d.Query.Sql, q.parameters(&window{}))
-	if err := checkComplete(d.Query, catalog); err != nil {
-		warnings = append(warnings, "a new view with this query is refused: "+answer.Of(err).Message)
+	err = q.check(catalog.Pinned(d.Tables))
+	if err == nil {
+		return nil
 	}
-	return warnings
+	return []string{"a new view with this query is refused: " + answer.Of(err).Message}
 }

@@ -29,7 +29,7 @@ func (s *Service) Follow(
 	if d.Start, d.Superseded, err = s.Broker.MergeStart(ctx, q.source, req.Start); err != nil {
 		return err
 	}
-	if err := send(&sqlv1.FollowResponse{Columns: q.statement.Columns, Warnings: q.warnings}); err != nil {
+	if err := send(&sqlv1.FollowResponse{Columns: q.statement.Columns}); err != nil {
 		return err
 	}
 	return q.run(ctx, d, firstCheckpoint(d), &follower{send: send})

@@ -35,7 +35,6 @@ type query struct {
 	*Service
 	settings  *sqlv1.ContinuousQuery // with defaults
 	statement *sql.Statement
-	warnings  []string
 
 	table   *sql.Table
 	request scan.Request // selects the rows of the source
@@ -91,13 +90,12 @@ func (s *Service) prepare(ctx context.Context, tables CatalogFunc, settings *sql
 		err = q.checkParameters(ctx)
 	}
 	if err == nil && len(pinned) == 0 {
-		err = checkComplete(q.settings, catalog)
+		err = q.check(catalog)
 	}
 	if err != nil {
 		q.statement.Close()
 		return nil, err
 	}
-	q.warnings = q.statement.Warnings(q.parameters(&window{}))
 	return q, nil
 }
 

@@ -74,12 +74,7 @@ func (s *Service) Create(ctx context.Context, req *sqlv1.CreateViewRequest, allo
 	if d.Start, d.Superseded, err = s.Broker.MergeStart(ctx, q.source, req.Start); err != nil {
 		return nil, err
 	}
-	res, err := s.Broker.CreateView(ctx, d)
-	if err != nil {
-		return nil, err
-	}
-	res.Warnings = q.warnings
-	return res, nil
+	return s.Broker.CreateView(ctx, d)
 }
 
 // Describe returns a view with its committed progress.

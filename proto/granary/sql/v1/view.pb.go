@@ -282,7 +282,7 @@ type View struct {
 	Error string `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
 	// True if the view skips every row that makes its statement fail.
 	SkipsBadRows bool `protobuf:"varint,5,opt,name=skips_bad_rows,json=skipsBadRows,proto3" json:"skips_bad_rows,omitempty"`
-	// As in CreateViewResponse.
+	// Why a new view with this query would be refused. Only GetView sets it.
 	Warnings      []string `protobuf:"bytes,6,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -424,7 +424,7 @@ type FollowResponse struct {
 	Rows []*Row `protobuf:"bytes,2,rep,name=rows,proto3" json:"rows,omitempty"`
 	// If set, the rows so far form complete windows or batches.
 	Progress *Progress `protobuf:"bytes,3,opt,name=progress,proto3" json:"progress,omitempty"`
-	// As in CreateViewResponse. Set in the first response.
+	// Always empty: a misleading query is refused.
 	Warnings      []string `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -559,7 +559,7 @@ type CreateViewResponse struct {
 	Existed bool `protobuf:"varint,1,opt,name=existed,proto3" json:"existed,omitempty"`
 	// The topic existed, and may hold other messages.
 	TopicExisted bool `protobuf:"varint,2,opt,name=topic_existed,json=topicExisted,proto3" json:"topic_existed,omitempty"`
-	// Likely mistakes in the query, such as an aggregate without a window.
+	// Always empty: a misleading query is refused.
 	Warnings      []string `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
