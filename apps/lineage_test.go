@@ -234,12 +234,12 @@ func TestVersionThatWouldLoseABlockIsRefused(t *testing.T) {
 	}
 }
 
-func TestRemovingABlockedFieldIsARisk(t *testing.T) {
+func TestRemovingABlockedFieldIsAHarm(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		r := newLabelRig(t, 1, byCard.file())
 		r.block("login", "eve")
 		res, err := r.tryApply(strings.Replace(byCard.file(), "login: string, ", "", 1))
-		if err != nil || !res.Risky || !strings.Contains(fmt.Sprint(res.Warnings), "keys of login (1 in all)") {
+		if err != nil || !res.Risky || !strings.Contains(fmt.Sprint(res.Harms), "keys of login (1 in all)") {
 			t.Errorf("got %v, %v", res, err)
 		}
 	})

@@ -6,9 +6,7 @@ import (
 	"testing"
 
 	"github.com/granary-dev/granary/cluster/routing/answer"
-	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/grains/app/spec"
-	"github.com/granary-dev/granary/grains/app/warning"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
@@ -118,10 +116,9 @@ entities:
   shop: {key: shop, features: {n: {count: sale}}}
   slot: {key: position, features: {n: {count: sale}}}
 rank: {home: {from: request, each: `
-		state := newRig(t, 1, source+"item}}").app().State
-		next, _ := spec.Parse(source + "shop}}")
-		if got := fmt.Sprint(warning.OfVersion(state, plan.Resolve(state, next, 1))); !strings.Contains(got, "keys of shop") {
-			t.Errorf("got the warnings %s", got)
+		res, err := newRig(t, 1, source+"item}}").tryApply(source + "shop}}")
+		if !strings.Contains(fmt.Sprint(res.GetHarms()), "keys of shop") {
+			t.Errorf("got %v, %v", res, err)
 		}
 		if _, err := spec.Parse(source + "slot}}"); err == nil {
 			t.Error("the position may be the key of the items")

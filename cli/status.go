@@ -52,6 +52,8 @@ var ReasonHints = map[string]string{
 	"ENDPOINT_REFUSED":    "correct the url, or restart the nodes with a --connectors file that allows it",
 	"AUTH_DISABLED":       "start the nodes with --certs-dir; see granary cert init --help",
 
+	"CONFIRMATION_REQUIRED": "if the harms are intended, repeat the command with --yes",
+
 	DeadLettered: "find the cause with granary deadletter ls, fix the handler, " +
 		"then run granary deadletter retry",
 	nodeStarting:   "retry when the node is ready; its log and /readyz show what it is waiting for",

@@ -49,7 +49,7 @@ def churn(ctx):
 
 func (c appCluster) applyRelays(name, options string) {
 	c.t.Helper()
-	req := &appv1.ApplyAppRequest{Scripts: map[string]string{"relay.star": relayScript},
+	req := &appv1.ApplyAppRequest{Scripts: map[string]string{"relay.star": relayScript}, Confirm: true,
 		Source: fmt.Sprintf("{app: %s, actors: {relay: {file: relay.star, state: {n: 0}, %s}}}", name, options)}
 	testkit.SucceedsSoon(c.t, func() error { return errorOf(c.api().ApplyApp(c.t.Context(), req)) })
 }

@@ -78,7 +78,7 @@ func (c appCluster) apply(name, shopOptions string) {
 func (c appCluster) applySource(name, source string) {
 	c.t.Helper()
 	testkit.SucceedsSoon(c.t, func() error {
-		return errorOf(c.api().ApplyApp(c.t.Context(), &appv1.ApplyAppRequest{Source: source}))
+		return errorOf(c.api().ApplyApp(c.t.Context(), &appv1.ApplyAppRequest{Source: source, Confirm: true}))
 	})
 	testkit.Eventually(c.t, "the index has the version", func() bool {
 		s := c.service()

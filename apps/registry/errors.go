@@ -22,6 +22,8 @@ const (
 	AmbiguousID = "AMBIGUOUS_ID"
 	// VersionConflict refuses an apply whose expected version is not the newest.
 	VersionConflict = "VERSION_CONFLICT"
+	// ConfirmationRequired refuses a version with harms that the caller has not confirmed.
+	ConfirmationRequired = "CONFIRMATION_REQUIRED"
 	// KeyChanging refuses a deletion while the pending version changes the entity's key.
 	KeyChanging = "KEY_CHANGING"
 	// KeysListed refuses a version in which blocked or allowed keys would lose their effect.

@@ -38,6 +38,12 @@ type File struct {
 	Message string
 	// AuthorName is the display name of the caller that applies it.
 	AuthorName string
+	// Unconfirmed refuses the file if it has harms.
+	Unconfirmed bool
+	// Review, if set, finds the harms and warnings that need the app's stored history.
+	Review func(a *App, next *plan.Version) (harms, warnings []string)
+	// Restores is the version that a rollback restores, or 0.
+	Restores uint32
 	// Salt, if set, replaces the random salt of a first holdout. No request sets it.
 	Salt string
 	// Models has the imported models by digest.
@@ -84,7 +90,7 @@ func (r *Registry) Parse(ctx context.Context, source string, files []*appv1.Mode
 // file. Each violation of an invalid file has the field "line L, column C".
 func (r *Registry) ParseRequest(ctx context.Context, req *appv1.ApplyAppRequest, authorize func(app string) error,
 ) (*File, error) {
-	return r.parse(ctx, req.Source, req.Files, authorize, func(f *File, name, path string) (string, bool, error) {
+	f, err := r.parse(ctx, req.Source, req.Files, authorize, func(name, path string) (string, bool, error) {
 		if text, sent := req.Scripts[path]; sent {
 			return text, true, nil
 		}
@@ -92,16 +98,18 @@ func (r *Registry) ParseRequest(ctx context.Context, req *appv1.ApplyAppRequest,
 		if err != nil {
 			return "", false, err
 		}
-		newest := registrykind.Newest(a.State)
-		text, stored := spec.ScriptsOf(newest.GetSpec())[path]
-		f.warnings = append(f.warnings,
-			fmt.Sprintf("the script %q was not sent, so that of version %d is kept", path, newest.GetNumber()))
+		text, stored := spec.ScriptsOf(registrykind.Newest(a.State).GetSpec())[path]
 		return text, stored, nil
 	})
+	if err != nil {
+		return nil, err
+	}
+	f.Message = req.Message
+	return f, nil
 }
 
 // scriptSource finds the script that a file names by a path. With nil, scripts are skipped.
-type scriptSource func(f *File, app, path string) (text string, found bool, _ error)
+type scriptSource func(app, path string) (text string, found bool, _ error)
 
 func (r *Registry) parse(ctx context.Context, source string, files []*appv1.ModelFile, authorize func(app string) error,
 	scripts scriptSource,
@@ -117,7 +125,7 @@ func (r *Registry) parse(ctx context.Context, source string, files []*appv1.Mode
 			failed = authorize(name)
 		}
 		if failed == nil {
-			text, found, failed = scripts(f, name, path)
+			text, found, failed = scripts(name, path)
 		}
 		if !found {
 			return "", errors.New("it was not sent, and no earlier version has it")

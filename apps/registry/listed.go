@@ -15,20 +15,16 @@ import (
 )
 
 // checkListed refuses a version that would stop matching blocked or allowed keys. If the version plainly removes their
-// entity or field, it only describes that risk.
-func (r *Registry) checkListed(ctx context.Context, a *App, version *pb.Version) (risks []string, _ error) {
+// entity or field, that is only a harm.
+func (r *Registry) checkListed(ctx context.Context, a *App, next *plan.Version) (harms []string, err error) {
 	if a.App == nil {
 		return nil, nil
-	}
-	next, err := plan.Compile(version)
-	if err != nil {
-		return nil, err
 	}
 	var keys map[string]int
 	for _, v := range slices.Compact([]*plan.Version{a.Active, a.Newest()}) {
 		for _, scope := range v.ScopesLostIn(next) {
 			if keys == nil {
-				keys, err = r.countListed(ctx, version.Spec.App)
+				keys, err = r.countListed(ctx, next.Spec.App)
 			}
 			if err != nil {
 				return nil, err
@@ -43,11 +39,11 @@ func (r *Registry) checkListed(ctx context.Context, a *App, version *pb.Version)
 					"%s; change an entity's name and key in two versions, or list the keys under a field that both versions "+
 						"have and unlist them as %s", loss, name)}
 			}
-			risks = append(risks, loss)
+			harms = append(harms, loss)
 		}
 	}
-	slices.Sort(risks)
-	return slices.Compact(risks), nil
+	slices.Sort(harms)
+	return slices.Compact(harms), nil
 }
 
 // countListed returns the number of blocked and allowed keys in each scope.

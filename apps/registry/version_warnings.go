@@ -19,16 +19,12 @@ const (
 	maxNamedItems  = 8
 )
 
-// Undone describes the recent versions of other authors whose changes are lost when a file replaces a version.
-func (r *Registry) Undone(ctx context.Context, file *appv1.Spec, replaced uint32, author string,
-) (warnings []string, _ error) {
-	a, err := r.Read(ctx, file.App)
-	if err != nil {
-		return nil, err
-	}
-	specs := map[uint32]*appv1.Spec{0: nil}
+// Undone describes the recent versions of other authors whose changes are lost when a file replaces the newest one.
+func (r *Registry) Undone(ctx context.Context, a *App, file *appv1.Spec, author string) (harms []string, _ error) {
+	replaced := a.Newest().Number
+	specs := map[uint32]*appv1.Spec{}
 	for _, v := range slices.Backward(a.State.History) {
-		if v.Author == author || v.Number > replaced || v.Number+recentVersions <= replaced {
+		if v.Author == author || v.Number == 1 || v.Number+recentVersions <= replaced { // all files descend from the first
 			continue
 		}
 		for _, number := range []uint32{replaced, v.Number, v.Number - 1} {
@@ -37,16 +33,16 @@ func (r *Registry) Undone(ctx context.Context, file *appv1.Spec, replaced uint32
 			}
 			version, err := r.Version(ctx, file.App, number)
 			if err != nil {
-				return warnings, err
+				return harms, err
 			}
 			specs[number] = version.Spec
 		}
 		lost := plan.Undone(specs[v.Number-1], specs[v.Number], specs[replaced], file)
 		if len(lost) > 0 {
-			warnings = append(warnings, describeUndone(v, lost))
+			harms = append(harms, describeUndone(v, lost))
 		}
 	}
-	return warnings, nil
+	return harms, nil
 }
 
 func describeUndone(v *pb.Applied, lost []string) string {

@@ -18,7 +18,6 @@ import (
 	"github.com/granary-dev/granary/grains/app/kinds/registrykind"
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/grains/app/spec"
-	"github.com/granary-dev/granary/grains/app/warning"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
@@ -26,7 +25,7 @@ import (
 // maxParts bounds the parts of a backfill.
 const maxParts = 256
 
-// Apply journals a file from [Registry.Parse], which it takes ownership of. It returns once every node uses it.
+// Apply journals a file from [Registry.Parse] or [Registry.Earlier]. It returns once every node uses it.
 func (r *Registry) Apply(ctx context.Context, f *File, dryRun bool, author string) (*appv1.ApplyAppResponse, error) {
 	parsed := f.Spec
 	a, err := r.Read(ctx, parsed.App)
@@ -42,41 +41,20 @@ func (r *Registry) Apply(ctx context.Context, f *File, dryRun bool, author strin
 	}
 	e := applyEvent(a.State, f)
 	e.Author, e.AuthorName, e.Bounds = author, f.AuthorName, r.partBounds()
+	capability.HoldBack(r.Grains.Catalog, e)
 	e.Retrains, err = r.retrains(a, e)
 	if err != nil {
 		return nil, err
 	}
-	res, resolved := registrykind.Outcome(a.State, e, r.Now().UnixMicro())
-	if err := checkVersion(a, e); err != nil && !res.Unchanged {
-		return nil, err
+	res, err := r.review(ctx, a, f, e)
+	if err != nil || dryRun {
+		return res, err
 	}
-	if err := r.checkPins(ctx, a.State.Active, resolved.Version); err != nil {
-		return nil, err
-	}
-	if r.CheckEndpoints != nil {
-		if err := r.CheckEndpoints(registrykind.Newest(a.State).GetSpec(), parsed); err != nil {
-			return nil, err
+	if f.Unconfirmed {
+		if res.Risky {
+			return nil, errUnconfirmed(res)
 		}
-	}
-	risks, err := r.checkListed(ctx, a, resolved.Version)
-	if err != nil {
-		return nil, err
-	}
-	if res.Unchanged { // it cancels no rebuild
-		resolved.Since = a.State.Backfill.GetSince()
-	}
-	res.Changes = plan.Changes(a.State.Active.GetSpec(), resolved)
-	risks = append(risks, warning.OutcomeRisks(registrykind.Newest(a.State).GetSpec(), parsed)...)
-	res.Warnings, res.Risky = slices.Concat(f.warnings, warning.OfVersion(a.State, resolved), risks), len(risks) > 0
-	res.Warnings = append(res.Warnings, warning.OfExperiments(a.State.Active.GetSpec(), e.Spec)...)
-	res.Warnings = append(res.Warnings, warning.OfActors(a.State.Active.GetSpec(), e.Spec)...)
-	res.ScriptsWait = res.Backfill && !e.FixScripts && !registrykind.SameActors(a.State.Active.GetSpec(), e.Spec)
-	if res.Unchanged && e.Salt != nil {
-		res.Warnings = append(res.Warnings, "the holdout of this version has no salt, so a sender can choose ids that are "+
-			"held out; apply any edit, such as a comment, to add one")
-	}
-	if dryRun {
-		return res, nil
+		e.ExpectedVersion = new(registrykind.Newest(a.State).GetNumber()) // it may harm another version
 	}
 	expires := func(e *appv1.EntitySpec) bool { return e.TtlMicros != 0 }
 	actorExpires := func(a *appv1.ActorSpec) bool { return a.TtlMicros != 0 }
@@ -118,7 +96,8 @@ func (r *Registry) Apply(ctx context.Context, f *File, dryRun bool, author strin
 func applyEvent(state *pb.App, f *File) *pb.Apply {
 	newest := registrykind.Newest(state)
 	e := &pb.Apply{Source: f.Source, Message: f.Message, ExpectedVersion: f.Replaces, SeparateKeys: true, DateTables: true,
-		KeepTimers: len(newest.GetTimers()) > 0, FixScripts: registrykind.FixesScripts(state, f.Source, f.Spec)}
+		Restores: f.Restores, KeepTimers: len(newest.GetTimers()) > 0,
+		FixScripts: registrykind.FixesScripts(state, f.Source, f.Spec)}
 	e.Spec = plan.WithLineage(state, f.Spec)
 	e.Owners = plan.NextOwners(state, e.Spec)
 	e.Spec = plan.WithLabelPaths(state, e.Spec)
@@ -272,7 +251,7 @@ func (r *Registry) Status(name string, a *App) *appv1.App {
 
 func summarize(a *pb.Applied) *appv1.AppVersion {
 	return &appv1.AppVersion{Number: a.GetNumber(), ApplyTime: timestamppb.New(time.UnixMicro(a.GetTime())),
-		Author: a.GetAuthor(), AuthorName: a.GetAuthorName(), Message: a.GetMessage()}
+		Author: a.GetAuthor(), AuthorName: a.GetAuthorName(), Message: a.GetMessage(), Restores: restoredBy(a)}
 }
 
 // AppliedOf returns the entry of a version in an app's history, or nil.

@@ -33,7 +33,7 @@ func statusCommand(a *cli.App) *cobra.Command {
 and lists the most urgent problem first. Exits 1 if the cluster is degraded.
 
 Warnings, such as overload or a zone whose loss would stop writes, come with a remedy. They do not change
-the exit code.
+the exit code. One of them names the apps that have yet to be applied with the defaults of this release.
 
 --watch prints a timestamped line on every change, and switches to another node if the target fails.
 
@@ -96,6 +96,9 @@ func runStatus(ctx context.Context, a *cli.App, t *cli.Target) error {
 	s, err := cli.FetchStatus(ctx, t.Call("status"))
 	if err != nil {
 		return err
+	}
+	if cli.Healthy(s) { // otherwise the apps may not answer
+		s.Warnings = append(s.Warnings, defaultsNotices(ctx, t)...)
 	}
 	if err := showStatus(a, s); err != nil {
 		return err

@@ -2,8 +2,8 @@ package app
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -17,12 +17,13 @@ import (
 
 const applyHelp = `
 
-At a terminal, it asks before it undoes someone else's changes, adds an unusual outcome that is not a stop, or ends
-the decisions of an event. Elsewhere it only warns, so pass --if-version in scripts.
+A harmful version must be confirmed, at a terminal or with --yes. It is one that discards state, resets a feature, ends
+decisions, adds an unusual outcome that is not a stop, lets a retry count twice, would have refused recent events, or
+undoes someone else's changes. --dry-run lists the harms.
 
-JSON output: app, version, dryRun, unchanged, backfill (the version needs one), active, warnings, and changes with
-action, item, name, detail and backfill. With --wait, awaitedLists has the lists that keep the version pending.
-scriptsWait is true if changed scripts wait for the backfill.`
+JSON output: app, version, restores, dryRun, unchanged, backfill (the version needs one), active, harms, warnings, and
+changes with action, item, name, detail and backfill. With --wait, awaitedLists has the lists that keep the version
+pending. scriptsWait is true if changed scripts wait for the backfill.`
 
 // applier is what apply and rollback share.
 type applier struct {
@@ -32,10 +33,8 @@ type applier struct {
 	yes          bool
 	ifVersion    uint32
 	message      string
-	// shown has the warnings that were printed before the question.
+	// shown has the harms and warnings that were printed before the question.
 	shown []string
-	// origin says where the file came from, if not from the user.
-	origin string
 }
 
 func (p *applier) command(cmd *cobra.Command) *cobra.Command {
@@ -45,7 +44,7 @@ func (p *applier) command(cmd *cobra.Command) *cobra.Command {
 	cmd.Flags().Uint32Var(&p.ifVersion, "if-version", 0,
 		"fail unless the newest version has this `number`; 0 for a new app")
 	cmd.Flags().StringVarP(&p.message, "message", "m", "", "`text` that says why the app changes, for its history")
-	cmd.Flags().BoolVarP(&p.yes, "yes", "y", false, "do not ask at a terminal")
+	cmd.Flags().BoolVarP(&p.yes, "yes", "y", false, "apply the version although it has harms")
 	return cmd
 }
 
@@ -73,7 +72,8 @@ changes an actor too.`,
 			if err != nil {
 				return err
 			}
-			return p.apply(cmd, file.Source, models, file.Spec)
+			req := &appv1.ApplyAppRequest{Source: file.Source, Files: models, Scripts: spec.ScriptsOf(file.Spec)}
+			return withEndpointHint(p.apply(cmd, req), file.Spec)
 		},
 	})
 }
@@ -83,8 +83,9 @@ func rollbackCommand(a *cli.App, t *cli.Target) *cobra.Command {
 	return p.command(&cobra.Command{
 		Use:   "rollback APP [VERSION]",
 		Short: "Apply an earlier version again",
-		Long: `Applies the file of an earlier version as a new version. The default is the version before the newest, which
-cancels a backfill that the newest has started. Features that had been removed are backfilled again.
+		Long: `Restores an earlier version as a new one, with the meaning that it had. The default is the latest earlier
+version that no rollback has taken back, so a second rollback goes further back. A rollback cancels a backfill that the
+newest version has started. Features that had been removed are backfilled again.
 The cluster keeps the imported models and the scripts, so their files are not needed. Actors keep their states.
 A learnt model is not rolled back: see "granary app models".`,
 		Example: `  granary app rollback payments
@@ -92,41 +93,28 @@ A learnt model is not rolled back: see "granary app models".`,
 		Args:              argsBetween(1, 2, "an app name and optionally a version"),
 		ValidArgsFunction: Complete(t, nil),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			number, err := rollbackVersion(cmd, t, args)
+			req, err := rollbackRequest(cmd, t, args)
 			if err != nil {
 				return err
 			}
-			v, err := fetchVersion(cmd, t, args[0], number)
-			if err != nil {
-				return err
-			}
-			p.origin = fmt.Sprintf(" (the file of version %d)", number)
-			var models []*appv1.ModelFile
-			for _, m := range v.GetSpec().GetModels() {
-				if m.Digest != "" {
-					models = append(models, &appv1.ModelFile{Path: m.File, Digest: m.Digest})
-				}
-			}
-			return p.apply(cmd, v.GetSource(), models, v.GetSpec())
+			return p.apply(cmd, req)
 		},
 	})
 }
 
-func rollbackVersion(cmd *cobra.Command, t *cli.Target, args []string) (uint32, error) {
+func rollbackRequest(cmd *cobra.Command, t *cli.Target, args []string) (*appv1.ApplyAppRequest, error) {
 	if len(args) == 2 {
 		number, err := strconv.ParseUint(args[1], 10, 32)
-		if err != nil {
-			return 0, cli.Usage(cmd, "invalid version %q: want a number from granary app history", args[1])
+		if err != nil || number == 0 {
+			return nil, cli.Usage(cmd, "invalid version %q: want a number from granary app history", args[1])
 		}
-		return uint32(number), nil
+		return &appv1.ApplyAppRequest{RollbackApp: args[0], RollbackVersion: uint32(number)}, nil
 	}
 	app, err := fetch(cmd.Context(), t.For(cmd), args[0])
 	if err != nil {
-		return 0, err
-	} else if Newest(app).GetNumber() < 2 {
-		return 0, cli.Fail("", "app rollback: %s has no earlier version", args[0])
+		return nil, err
 	}
-	return Newest(app).GetNumber() - 1, nil
+	return &appv1.ApplyAppRequest{RollbackApp: args[0], ExpectedVersion: new(Newest(app).GetNumber())}, nil
 }
 
 func fetchVersion(cmd *cobra.Command, t *cli.Target, app string, number uint32) (*appv1.AppVersion, error) {
@@ -138,10 +126,12 @@ func fetchVersion(cmd *cobra.Command, t *cli.Target, app string, number uint32) 
 type applyView struct {
 	App       string       `json:"app"`
 	Version   uint32       `json:"version"`
+	Restores  uint32       `json:"restores,omitempty"`
 	DryRun    bool         `json:"dryRun"`
 	Unchanged bool         `json:"unchanged"`
 	Backfill  bool         `json:"backfill"`
 	Active    bool         `json:"active"`
+	Harms     []string     `json:"harms,omitempty"`
 	Warnings  []string     `json:"warnings"`
 	Changes   []changeView `json:"changes"`
 	// ScriptsWait is set if changed scripts do not run until the backfill has ended.
@@ -158,24 +148,18 @@ type changeView struct {
 	Backfill bool   `json:"backfill"`
 }
 
-func (p *applier) apply(cmd *cobra.Command, source string, models []*appv1.ModelFile, checked *appv1.Spec) error {
-	req := &appv1.ApplyAppRequest{Source: source, Files: models, DryRun: p.dryRun, Message: p.message, Author: p.author(),
-		Scripts: spec.ScriptsOf(checked)}
+func (p *applier) apply(cmd *cobra.Command, req *appv1.ApplyAppRequest) error {
+	req.DryRun, req.Confirm, req.Message, req.Author = p.dryRun, p.yes, p.message, p.author()
 	if cmd.Flags().Changed("if-version") {
 		req.ExpectedVersion = &p.ifVersion
 	}
-	if p.atTerminal() && !p.yes && !p.dryRun {
-		if err := p.confirm(cmd, req); err != nil {
-			return withEndpointHint(err, checked)
-		}
-	}
-	r, err := appv1.NewAppServiceClient(p.target.For(cmd)).ApplyApp(cmd.Context(), req)
+	r, err := p.send(cmd, req)
 	if err != nil {
-		return withEndpointHint(err, checked)
+		return err
 	}
 	v := &applyView{App: r.App, Version: r.Version, DryRun: p.dryRun, Unchanged: r.Unchanged, Backfill: r.Backfill,
 		Active: !r.Backfill && (r.Unchanged || !p.dryRun), Warnings: orEmpty(r.Warnings), Changes: []changeView{},
-		ScriptsWait: r.ScriptsWait}
+		ScriptsWait: r.ScriptsWait, Harms: r.Harms, Restores: r.Restores}
 	for _, c := range r.Changes {
 		v.Changes = append(v.Changes, changeView{c.Action, c.Item, c.Name, c.Detail, c.Backfill})
 	}
@@ -201,7 +185,10 @@ func (p *applier) apply(cmd *cobra.Command, source string, models []*appv1.Model
 }
 
 func (p *applier) print(v *applyView) error {
-	a, text := p.app, fmt.Sprintf("version %d of %s%s", v.Version, v.App, p.origin)
+	a, text := p.app, fmt.Sprintf("version %d of %s", v.Version, v.App)
+	if v.Restores != 0 {
+		text += fmt.Sprintf(" (the file of version %d)", v.Restores)
+	}
 	switch {
 	case v.Unchanged:
 		text = fmt.Sprintf("%s is unchanged at version %d", v.App, v.Version)
@@ -250,11 +237,7 @@ func (p *applier) print(v *applyView) error {
 	if _, err := fmt.Fprintln(a.Out, text); err != nil {
 		return err
 	}
-	for _, warning := range v.Warnings {
-		if !slices.Contains(p.shown, warning) {
-			printWarning(a, warning)
-		}
-	}
+	p.printNotes(v.Harms, v.Warnings)
 	if v.Backfill && !v.DryRun && !p.wait {
 		fmt.Fprintln(a.Err, "next: granary app show", v.App)
 	}
@@ -290,8 +273,8 @@ func contentsText(count map[string]int, changes []changeView) string {
 
 // withEndpointHint describes a connectors file that allows all of an app's endpoints, if one was refused.
 func withEndpointHint(err error, s *appv1.Spec) error {
-	f := cli.AsFailure(err)
-	if f.Reason != outbox.EndpointRefused {
+	f, ok := errors.AsType[*cli.Failure](err)
+	if !ok || f.Reason != outbox.EndpointRefused {
 		return err
 	}
 	var urls []string

@@ -5,11 +5,12 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/protobuf/proto"
 
+	"github.com/granary-dev/granary/apps/registry"
 	"github.com/granary-dev/granary/cli"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
@@ -21,34 +22,52 @@ func (p *applier) author() string {
 	return cmp.Or(p.app.Getenv("USER"), p.app.Getenv("USERNAME"), "cli")
 }
 
-// confirm tries a request, and asks if it is risky. It then binds the request to the version that it was tried on.
-func (p *applier) confirm(cmd *cobra.Command, req *appv1.ApplyAppRequest) error {
-	trial := proto.CloneOf(req)
-	trial.DryRun = true
-	r, err := appv1.NewAppServiceClient(p.target.For(cmd)).ApplyApp(cmd.Context(), trial)
+// send applies a request. If that needs a confirmation, it prints the harms in full, and asks at a terminal. The answer
+// holds only for the version that they were found in.
+func (p *applier) send(cmd *cobra.Command, req *appv1.ApplyAppRequest) (*appv1.ApplyAppResponse, error) {
+	client := appv1.NewAppServiceClient(p.target.For(cmd))
+	r, err := client.ApplyApp(cmd.Context(), req)
+	if err == nil || cli.AsFailure(err).Reason != registry.ConfirmationRequired {
+		return r, err
+	}
+	refusal := cli.AsFailure(err)
+	if p.app.JSON() && !p.atTerminal() { // standard error has only the failure
+		return nil, refusal
+	}
+	req.DryRun = true
+	r, err = client.ApplyApp(cmd.Context(), req)
 	if err != nil {
-		return err
-	}
-	if r.Unchanged {
-		req.ExpectedVersion = &r.Version
-		return nil
-	}
-	req.ExpectedVersion = new(r.Version - 1)
-	if !r.Risky {
-		return nil
+		return nil, err
 	}
 	for _, c := range r.Changes {
 		fmt.Fprintln(p.app.Err, cli.Plain(fmt.Sprintf("%s %s %s: %s", c.Action, c.Item, c.Name, cli.Dash(c.Detail))))
 	}
-	for _, warning := range r.Warnings {
-		printWarning(p.app, warning)
+	p.printNotes(r.Harms, r.Warnings)
+	refusal.Problem, refusal.Fields = "nothing was applied, because the harms were not confirmed", nil
+	if !p.atTerminal() {
+		return nil, refusal
 	}
-	p.shown = r.Warnings
+	req.DryRun, req.Confirm, req.ExpectedVersion = false, true, new(r.Version-1)
 	fmt.Fprintf(p.app.Err, "Replace version %d of %s? [y/N] ", *req.ExpectedVersion, r.App)
 	if !p.readYes(cmd.Context()) {
-		return cli.Fail("get the current file with: granary app show "+r.App+" --source", "nothing was applied")
+		return nil, refusal
 	}
-	return nil
+	return client.ApplyApp(cmd.Context(), req)
+}
+
+// printNotes prints each harm and warning once.
+func (p *applier) printNotes(harms, warnings []string) {
+	for _, warning := range warnings {
+		if !slices.Contains(p.shown, warning) {
+			printWarning(p.app, warning)
+		}
+	}
+	for _, harm := range harms {
+		if !slices.Contains(p.shown, harm) {
+			fmt.Fprintln(p.app.Err, "harm:", cli.Plain(harm))
+		}
+	}
+	p.shown = slices.Concat(harms, warnings)
 }
 
 // readYes returns at an interrupt, which does not end a read of the terminal.

@@ -17,6 +17,8 @@ import (
 
 type showView struct {
 	statusView
+	EarlierDefaults bool `json:"earlierDefaults,omitempty"`
+
 	Shown     versionView    `json:"shown"`
 	Events    []eventView    `json:"events"`
 	Entities  []entityView   `json:"entities"`
@@ -102,7 +104,8 @@ revenue per visitor. Without --revenue, it gives that up after 3 seconds.
 
 It also lists the shares of recent events that were refused, lacked a field or failed a rule, beside the usual ones.
 
-JSON output: ` + statusFields + `; of the version in shown: events, entities, derived, rank, source,
+JSON output: ` + statusFields + `; earlierDefaults;
+of the version in shown: events, entities, derived, rank, source,
 actors (name, file, ttl, state, methods, events, script) and endpoints (name, url, timeout); incidents (actor, failures,
 droppedResults, lastFailure, lastRunaway), requests (endpoint, waiting, retrying, more, oldest, retryReason, failures,
 lastFailure) and incidentsIncomplete; stats, which is
@@ -196,6 +199,7 @@ func describe(app *appv1.App, version *appv1.AppVersion) showView {
 	v := showView{Shown: viewOfVersion(app, version), Events: []eventView{}, Entities: []entityView{},
 		Derived: []itemView{}, Source: version.Source}
 	v.statusView, _ = statusOf(app)
+	v.EarlierDefaults = cli.HasEarlierDefaults(app)
 	v.Actors, v.Incidents, v.IncidentsIncomplete = viewOfActors(version.Spec), viewOfIncidents(app), app.ActorsIncomplete
 	v.Endpoints, v.Requests = viewOfEndpoints(version.Spec), viewOfRequests(app)
 	for _, e := range version.Spec.Events {
@@ -259,7 +263,7 @@ func printApp(a *cli.App, app *appv1.App, version *appv1.AppVersion) error {
 		shown += " by " + cli.Plain(version.Author)
 	}
 	figures := []cli.Figure{{"app", v.Name}, {"version", shown}, {"status", status},
-		{"scripts", scriptsText(app)},
+		{"scripts", scriptsText(app)}, {"defaults", defaultsText(app)},
 		{"backfilling", strings.Join(app.Backfill.GetFeatures(), ", ")}, {"incomplete", strings.Join(v.Incomplete, ", ")},
 		{"not rebuilt", strings.Join(app.NotRebuilt, ", ")},
 		{"blocked", app.Backfill.GetBlocked()}, {"remedy", app.Backfill.GetRemedy()}}
@@ -304,6 +308,13 @@ func printApp(a *cli.App, app *appv1.App, version *appv1.AppVersion) error {
 		return err
 	}
 	return printActors(a, app, version.Spec)
+}
+
+func defaultsText(app *appv1.App) string {
+	if !cli.HasEarlierDefaults(app) {
+		return ""
+	}
+	return "those of an earlier release; " + cli.DefaultsRemedy
 }
 
 // printTables takes the titles of each table from its first row.

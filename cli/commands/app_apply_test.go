@@ -22,7 +22,7 @@ func (r slowReply) Read(p []byte) (int, error) {
 	return r.Reader.Read(p)
 }
 
-func TestApplyAsksBeforeUndoingAnotherAuthor(t *testing.T) {
+func TestHarmfulApplyNeedsAConfirmation(t *testing.T) {
 	t.Parallel()
 	server, console := testapp.Serve(t)
 	const own = `
@@ -56,12 +56,16 @@ decide:
 	expect("apply FILE --if-version 0 -m first", own, typed(""), ExitDone, "applied version 1")
 	expect("history a -o json", "", nil, ExitDone, `"author":"ada","status":"active","message":"first"`)
 	expect("apply FILE -m "+strings.Repeat("x", 257), own, nil, ExitFailed, "at most 256 bytes")
-	expect("apply FILE", strings.Replace(own, "decline", "declin", 1), typed("n\n"), ExitFailed, "stops nothing")
+	expect("apply FILE", strings.Replace(own, "decline", "declin", 1), typed("n\n"), ExitFailed, "declin")
+	undecided, _, _ := strings.Cut(own, "decide:")
+	expect("apply FILE", undecided, typed("n\n"), ExitFailed, "no longer decided, so no rule or block stops them\nReplace")
+	expect("apply FILE", undecided, nil, ExitFailed, "harm: e events are no longer decided")
+	expect("apply FILE -o json", undecided, nil, ExitFailed, `"reason":"CONFIRMATION_REQUIRED"`)
 
 	console.Apply(theirs)
 	const undoes = "undoes changes of version 2 by a console or API user: rule e.theirs\n"
 	expect("apply FILE", own, typed("\n"), ExitFailed, undoes+"Replace version 2 of a?")
-	expect("rollback a", "", typed(""), ExitFailed, undoes)
+	expect("apply FILE", own, nil, ExitFailed, undoes)
 	expect("apply FILE --dry-run", own, nil, ExitDone, undoes)
 	expect("apply FILE --if-version 1", own, nil, ExitFailed, "is at version 2, not 1")
 	expect("apply FILE --if-version 1", own, nil, ExitFailed, "granary app history")
@@ -73,4 +77,7 @@ decide:
 	late := slowReply{typed("y\n"), func() { console.Apply(theirs) }}
 	expect("apply FILE", own, late, ExitFailed, "is at version 4, not 3")
 	expect("apply FILE", own, typed("y\n"), ExitDone, "applied version 5")
+	expect("apply FILE --yes", undecided, nil, ExitDone, "harm: e events are no longer decided")
+	expect("rollback a", "", nil, ExitDone, "applied version 7 of a (the file of version 5)")
+	expect("rollback a", "", nil, ExitDone, "applied version 8 of a (the file of version 4)")
 }

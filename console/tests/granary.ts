@@ -87,6 +87,7 @@ export class Client {
 
   /** Waits out leader changes. Callers use only requests that are safe to repeat. */
   async call(method: string, message: object) {
+    if (method.endsWith('/ApplyApp')) message = { confirm: true, ...message };
     for (let attempt = 0; ; attempt++) {
       const { status, body } = await this.post(`${this.origin}/granary.${method}`, JSON.stringify(message));
       const unavailable = status === 503 || body.results?.some((r: Result) => r.status?.code === 14);

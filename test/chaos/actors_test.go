@@ -112,7 +112,7 @@ func (a *scriptedApp) apply(script string) {
 	source := fmt.Sprintf("app: %[1]s\nedition: 2\nactors: {%[1]s: {file: %[1]s.star, state: %s}}\n", a.name, a.state)
 	a.must(os.WriteFile(file, []byte(source), 0o600))
 	a.must(os.WriteFile(filepath.Join(dir, a.name+".star"), []byte(script), 0o600))
-	a.retryCLI("app", "apply", file)
+	a.retryCLI("app", "apply", file, "--yes")
 }
 
 // nextNode includes the nodes that are down, as a client's list of addresses would.

@@ -34,7 +34,8 @@ func (r *run) apply() {
 
 func (r *run) applyDraft() {
 	hadList := r.newest > 0 && r.app().HasList()
-	res := must(r.apps().ApplyApp(r.ctx, &appv1.ApplyAppRequest{Source: r.draft.File(), Scripts: r.draft.Scripts()}))
+	req := &appv1.ApplyAppRequest{Source: r.draft.File(), Scripts: r.draft.Scripts(), Confirm: true}
+	res := must(r.apps().ApplyApp(r.ctx, req))
 	r.newest = res.Version
 	r.versions[r.newest] = new(r.draft.Clone())
 	r.model.Apply(r.app())

@@ -55,7 +55,7 @@ func (b *backgroundRun) addFeature(ctx context.Context) error {
 	// A canceled call could take effect after removeFeature.
 	applying, cancel := context.WithTimeout(context.WithoutCancel(ctx), stallTimeout)
 	defer cancel()
-	applied, err := b.service.ApplyApp(applying, &appv1.ApplyAppRequest{Source: source})
+	applied, err := b.service.ApplyApp(applying, &appv1.ApplyAppRequest{Source: source, Confirm: true})
 	if err != nil {
 		return err
 	}

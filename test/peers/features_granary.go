@@ -39,7 +39,7 @@ func (s *granaryServer) applyFirst(ctx context.Context, source string) error {
 
 // apply returns once an app file is served, which includes its backfill.
 func (s *granaryServer) apply(ctx context.Context, source string) error {
-	return s.applyRequest(ctx, &appv1.ApplyAppRequest{Source: source})
+	return s.applyRequest(ctx, &appv1.ApplyAppRequest{Source: source, Confirm: true})
 }
 
 func (s *granaryServer) applyRequest(ctx context.Context, request *appv1.ApplyAppRequest) error {

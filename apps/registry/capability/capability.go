@@ -4,6 +4,8 @@
 package capability
 
 import (
+	"slices"
+
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/reflect/protopath"
 	"google.golang.org/protobuf/reflect/protorange"
@@ -13,6 +15,7 @@ import (
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/app"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
 // previousRegistry is the previous release's version of the registry kind. A release that uses this package raises that
@@ -22,6 +25,10 @@ const previousRegistry = 4
 // newKeys has the fields and enum values that this release adds to [appv1.Spec], each with its name in a file. The
 // previous release would ignore them.
 var newKeys = map[protoreflect.FullName]string{}
+
+// newRecords has the fields that this release fills without being asked by a key of the file. [HoldBack] clears them.
+var newRecords = []protoreflect.FullName{"granary.app.v1.Spec.defaults", "granary.app.v1.Field.required_by",
+	"granary.app.v1.Field.summed_by", "granary.entity.v1.Apply.restores"}
 
 // Active reports whether every node runs this release, and none can be rolled back.
 func Active(catalog *grains.Catalog) bool {
@@ -36,6 +43,21 @@ func Check(catalog *grains.Catalog, work string) error {
 	}
 	return &answer.Refusal{Code: codes.FailedPrecondition, Reason: answer.UpgradePending, Message: work +
 		" is not possible during the upgrade; finish the upgrade first, with granary upgrade finalize if it is held"}
+}
+
+// HoldBack clears what the previous release does not know of an apply, unless the release is [Active]. Its nodes would
+// compute another digest of the app. The app keeps its earlier defaults, so it has to be applied again later.
+func HoldBack(catalog *grains.Catalog, e *pb.Apply) {
+	if Active(catalog) {
+		return
+	}
+	_ = protorange.Range(e.ProtoReflect(), func(path protopath.Values) error { // it returns no error
+		last := path.Index(-1)
+		if field := last.Step.FieldDescriptor(); field != nil && slices.Contains(newRecords, field.FullName()) {
+			path.Index(-2).Value.Message().Clear(field)
+		}
+		return nil
+	})
 }
 
 // CheckFile is [Check] for each new key that an app file uses.

@@ -4,12 +4,14 @@ import (
 	"strings"
 	"testing"
 
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/app"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
 func TestNewKeysWaitForTheUpgrade(t *testing.T) {
@@ -41,6 +43,28 @@ func TestNewKeysWaitForTheUpgrade(t *testing.T) {
 	}
 }
 
+func TestHeldApplyHasOnlyKnownFields(t *testing.T) {
+	upgraded, err := grains.NewCatalog(&grains.Definition{Name: app.RegistryKind, Version: previousRegistry + 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	with := func(field *appv1.Field) *pb.Apply {
+		return &pb.Apply{Spec: &appv1.Spec{Events: []*appv1.EventSpec{{Fields: []*appv1.Field{field}}},
+			Entities: []*appv1.EntitySpec{{Key: []*appv1.Field{proto.CloneOf(field)}}}}}
+	}
+	e := with(&appv1.Field{Required: true, RequiredBy: "limit", SummedBy: "limit"})
+	e.Restores, e.Spec.Defaults = 2, 1
+	whole := proto.CloneOf(e)
+	HoldBack(upgraded, e)
+	if !proto.Equal(e, whole) {
+		t.Errorf("after the upgrade: got %v", e)
+	}
+	HoldBack(upgraded.WithActive(func(string) uint32 { return previousRegistry }), e)
+	if !proto.Equal(e, with(&appv1.Field{Required: true})) {
+		t.Errorf("during the upgrade: got %v", e)
+	}
+}
+
 func TestEveryNewKeyIsListed(t *testing.T) {
 	const previousKeys = 231 // the fields and enum values of the previous release
 	keys := map[protoreflect.FullName]bool{}
@@ -50,8 +74,11 @@ func TestEveryNewKeyIsListed(t *testing.T) {
 			t.Errorf("%s is no field or enum value of a Spec", name)
 		}
 	}
+	for _, name := range newRecords {
+		delete(keys, name)
+	}
 	if added := len(keys) - previousKeys; added != len(newKeys) {
-		t.Errorf("Spec has %d new fields and enum values, but newKeys lists %d", added, len(newKeys))
+		t.Errorf("Spec has %d new fields and enum values beside newRecords, but newKeys lists %d", added, len(newKeys))
 	}
 }
 

@@ -343,19 +343,19 @@ func TestEditsKeepTheState(t *testing.T) {
 	n := start(t, basics)
 	n.wantCall(`k note {"x":1}`, "1")
 	res := n.apply("app: t\nactors:\n  a: {file: a.star, state: {limit: 5}, ttl: 1m}\n",
-		strings.NewReplacer("_got", "_took", "def huge(ctx", "def huge(ctx, n",
+		strings.NewReplacer("_got", "_took", "def huge(ctx", "def huge(ctx, n", // only clients call it
 			"def wait(ctx", "def wait(ctx, n=1").Replace(basics))
-	warnings := strings.Join(res.Warnings, "\n")
+	harms := strings.Join(res.Harms, "\n")
 	for _, want := range []string{"idle for 1m is deleted", "a._got(result, error, method) is removed",
-		"a.huge() becomes huge(n)"} {
-		if !strings.Contains(warnings, want) || len(res.Warnings) != 3 {
-			t.Errorf("got the warnings\n%s\nwant %q", warnings, want)
+		"without the value of the removed log"} {
+		if !strings.Contains(harms, want) || len(res.Harms) != 3 {
+			t.Errorf("got the harms\n%s\nwant %q", harms, want)
 		}
 	}
 	n.want(n.get("k").Json, `{"limit":5,"log":[1]}`)
 	n.wantCall(`k note {"x":2}`, "2")
 	res = n.apply("app: t\nactors:\n  a: {file: a.star, state: {limit: 9.5, log: []}}\n", basics)
-	n.want(strings.Join(res.Warnings, "\n"), "a.limit changes from int to float")
+	n.want(strings.Join(res.Harms, "\n"), "a.limit changes from int to float")
 	n.want(n.get("k").Json, `{"limit":5,"log":[1,2]}`)
 	n.want(n.get("new").Json, `{"limit":9.5,"log":[]}`)
 }

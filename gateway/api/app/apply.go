@@ -10,8 +10,11 @@ import (
 	"unicode/utf8"
 
 	"github.com/granary-dev/granary/apps/registry"
+	"github.com/granary-dev/granary/apps/stored/history"
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/gateway/api"
+	"github.com/granary-dev/granary/grains/app/plan"
+	"github.com/granary-dev/granary/grains/app/warning"
 	"github.com/granary-dev/granary/internal/auth"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
@@ -19,14 +22,14 @@ import (
 const (
 	// maxLineBytes bounds the message and the author of a version, which every node's copy of the app holds.
 	maxLineBytes = 256
-	// warningTimeout keeps an unavailable shard or archive from holding up an apply.
-	warningTimeout = 3 * time.Second
+	// reviewTimeout keeps an unavailable shard or archive from holding up an apply.
+	reviewTimeout = 3 * time.Second
+	// sampleSize bounds the recent events of each type that a stricter version is tried on.
+	sampleSize = 1000
 )
 
 func (s *Service) applyApp(ctx context.Context, req *appv1.ApplyAppRequest) (*appv1.ApplyAppResponse, error) {
-	file, err := s.Apps.Registry.ParseRequest(ctx, req, func(name string) error {
-		return s.Guard.Authorize(ctx, auth.Admin, api.Target{App: name})
-	})
+	file, err := s.fileOf(ctx, req)
 	if err != nil {
 		return nil, err
 	}
@@ -36,18 +39,39 @@ func (s *Service) applyApp(ctx context.Context, req *appv1.ApplyAppRequest) (*ap
 	if err := checkLine("author", req.Author); err != nil {
 		return nil, err
 	}
-	file.Replaces, file.Message = req.ExpectedVersion, req.Message
+	file.Replaces, file.Unconfirmed = req.ExpectedVersion, !req.Confirm
 	author := req.Author
 	if s.Guard != nil {
 		caller := api.CallerOf(ctx).Principal
 		author, file.AuthorName = caller.String(), caller.DisplayName
 	}
+	file.Review = func(a *registry.App, next *plan.Version) (harms, warnings []string) {
+		return s.review(ctx, a, next, file, author)
+	}
 	res, err := s.Apps.Registry.Apply(ctx, file, req.DryRun, author)
 	if err != nil {
 		return nil, err
 	}
-	s.addWarnings(ctx, res, file, author)
+	reading, cancel := withReviewTimeout(ctx)
+	defer cancel()
+	taken, err := s.Apps.Registry.TakenTables(reading, file.Spec) // another app may have been applied meanwhile
+	if err != nil {
+		taken = []string{"the names of the SQL tables could not be checked; apply the file again to check them"}
+	}
+	res.Warnings = append(res.Warnings, taken...)
 	return res, nil
+}
+
+// fileOf returns the file that a request sends, or the stored one that it restores.
+func (s *Service) fileOf(ctx context.Context, req *appv1.ApplyAppRequest) (*registry.File, error) {
+	authorize := func(name string) error { return s.Guard.Authorize(ctx, auth.Admin, api.Target{App: name}) }
+	if req.RollbackApp == "" && req.RollbackVersion == 0 {
+		return s.Apps.Registry.ParseRequest(ctx, req, authorize)
+	}
+	if err := authorize(req.RollbackApp); err != nil {
+		return nil, err
+	}
+	return s.Apps.Registry.Earlier(ctx, req)
 }
 
 func checkLine(field, text string) error {
@@ -57,33 +81,49 @@ func checkLine(field, text string) error {
 	return nil
 }
 
-// addWarnings adds the warnings that need earlier versions or other apps.
-func (s *Service) addWarnings(ctx context.Context, res *appv1.ApplyAppResponse, file *registry.File, author string) {
-	timeout := warningTimeout
-	if deadline, ok := ctx.Deadline(); ok { // the version may be applied, so the response must arrive
-		timeout = min(timeout, time.Until(deadline)/2)
+// review is [registry.File.Review].
+func (s *Service) review(ctx context.Context, a *registry.App, next *plan.Version, file *registry.File, author string,
+) (harms, warnings []string) {
+	if a.App == nil || file.Restores != 0 { // a rollback is meant to undo changes, and keeps its version's meaning
+		return nil, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := withReviewTimeout(ctx)
 	defer cancel()
-	if file.Replaces == nil && !res.Unchanged { // a caller that names the version has seen it
-		undone, err := s.Apps.Registry.Undone(ctx, file.Spec, res.Version-1, author)
+	var undone []string
+	if file.Replaces == nil { // a caller that names the version has seen it
+		var err error
+		undone, err = s.Apps.Registry.Undone(ctx, a, file.Spec, author)
 		if err != nil {
 			undone = append(undone, "this may undo changes of other authors, whose versions could not be read")
 		}
-		res.Warnings = append(res.Warnings, undone...)
-		res.Risky = res.Risky || len(undone) > 0
 	}
-	taken, err := s.Apps.Registry.TakenTables(ctx, file.Spec)
-	if err != nil {
-		taken = []string{"the names of the SQL tables could not be checked; apply the file again to check them"}
+	stored := history.NewSerialReader(a, s.Apps.Locate)
+	harms, warnings = warning.OfMeaning(a.Newest(), next, func(event string) (sample []warning.Stored, _ error) {
+		events, err := stored.Recent(ctx, event, sampleSize)
+		for _, e := range events {
+			sample = append(sample, warning.Stored{JSON: e.JSON, History: e.History})
+		}
+		return sample, err
+	})
+	return append(harms, undone...), warnings
+}
+
+// withReviewTimeout leaves the rest of a call enough time.
+func withReviewTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
+	timeout := reviewTimeout
+	if deadline, ok := ctx.Deadline(); ok {
+		timeout = min(timeout, time.Until(deadline)/3)
 	}
-	res.Warnings = append(res.Warnings, taken...)
+	return context.WithTimeout(ctx, timeout)
 }
 
 // withoutFile identifies an applied file by its hash. The app's history has the text.
 func withoutFile(req, res any) string {
 	in := req.(*appv1.ApplyAppRequest)
 	out, _ := res.(*appv1.ApplyAppResponse)
-	return fmt.Sprintf("app:%q version:%d dry_run:%t sha256:%x", out.GetApp(), out.GetVersion(), in.DryRun,
-		sha256.Sum256([]byte(in.Source)))
+	file := fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(in.Source)))
+	if in.RollbackApp != "" {
+		file = fmt.Sprint("restores:", out.GetRestores())
+	}
+	return fmt.Sprintf("app:%q version:%d dry_run:%t %s", out.GetApp(), out.GetVersion(), in.DryRun, file)
 }

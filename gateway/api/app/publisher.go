@@ -13,7 +13,8 @@ func forPublisher(v *appv1.AppVersion) {
 	if v == nil {
 		return
 	}
-	s := &appv1.Spec{App: v.Spec.App, Edition: v.Spec.Edition, Events: v.Spec.Events, Labels: v.Spec.Labels}
+	s := &appv1.Spec{App: v.Spec.App, Edition: v.Spec.Edition, Defaults: v.Spec.Defaults, Events: v.Spec.Events,
+		Labels: v.Spec.Labels}
 	for _, e := range v.Spec.Entities {
 		s.Entities = append(s.Entities, &appv1.EntitySpec{Name: e.Name, Key: e.Key, Roles: e.Roles,
 			Features: recordFeatures(v.Spec, e)})

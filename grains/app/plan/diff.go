@@ -83,7 +83,7 @@ func items(s *appv1.Spec) (all []*appv1.Change) {
 				continue
 			}
 			add("field", e.Name+"."+f.Name, spec.FieldType(f), "from: "+strings.Join(f.From, " or "),
-				"value: "+f.Value, "required: "+textIf(f.Required, "true"))
+				"value: "+f.Value, "required: "+textIf(f.Required && f.RequiredBy == "", "true"))
 		}
 		for _, a := range e.Aliases {
 			add("alias", e.Name+"."+a.Field, "of: "+a.Of, "id: "+a.Id, "where: "+a.Where)

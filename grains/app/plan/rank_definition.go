@@ -24,10 +24,11 @@ type rankDefinition struct {
 
 // withoutEffect has the fields that change no list, or whose elements are parts of their own.
 var withoutEffect = map[protoreflect.Name][]protoreflect.Name{
-	"Spec":       {"app", "events", "entities", "derived", "labels", "models", "decide", "lists", "extended", "rank"},
+	"Spec": {"app", "events", "entities", "derived", "labels", "models", "decide", "lists", "extended", "rank",
+		"defaults"},
 	"RankSpec":   {"experiment", "allocation", "revenue"},
 	"EventSpec":  {"fields", "owner", "store_declared"},
-	"Field":      {"required"},
+	"Field":      {"required", "required_by", "summed_by"},
 	"EntitySpec": {"features", "generation"},
 	"Derived":    {"events"},
 	"ModelSpec":  {"events", "file", "all_inputs"},

@@ -10,7 +10,6 @@ import (
 )
 
 // Undone names the changes from before to after that the newest spec still has, and that a file would lose.
-// before is nil for the first version. Every file descends from that one, so only removals from it count.
 func Undone(before, after, newest, file *appv1.Spec) (names []string) {
 	all := []*appv1.Spec{before, after, newest, file}
 	was, became, is, next := definitions(before, all), definitions(after, all), definitions(newest, all),
@@ -19,8 +18,7 @@ func Undone(before, after, newest, file *appv1.Spec) (names []string) {
 	maps.Copy(either, became)
 	for _, name := range slices.Sorted(maps.Keys(either)) {
 		inEffect := was[name] != became[name] && became[name] == is[name]
-		seen := before == nil && next[name] != ""
-		if inEffect && next[name] != is[name] && !seen {
+		if inEffect && next[name] != is[name] {
 			names = append(names, name)
 		}
 	}

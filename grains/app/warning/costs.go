@@ -3,7 +3,6 @@ package warning
 import (
 	"fmt"
 
-	"github.com/granary-dev/granary/grains/app/spec"
 	"github.com/granary-dev/granary/internal/monetary"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
@@ -15,14 +14,4 @@ func OfMargin(event string, c *appv1.Costs) []string {
 	}
 	const text = "the margin in the costs of %s is %g, which means %s%% of the amount; for %[2]g%%, write %.6[4]g"
 	return []string{fmt.Sprintf(text, event, c.Margin, monetary.Format(100*c.Margin, 0), c.Margin/100)}
-}
-
-// marginWarnings takes the active spec, which may be nil, and the new one. It warns of each margin once.
-func marginWarnings(before, after *appv1.Spec) (warnings []string) {
-	for _, d := range after.Decide {
-		if spec.Find(before.GetDecide(), d.Name).GetCosts().GetMargin() != d.Costs.GetMargin() {
-			warnings = append(warnings, OfMargin(d.Name, d.Costs)...)
-		}
-	}
-	return warnings
 }

@@ -45,7 +45,7 @@ def stall(ctx):
 func (c *Client) ApplyBox(app, options string) *appv1.ApplyAppResponse {
 	c.T.Helper()
 	res, err := c.ApplyApp(c.T.Context(), &appv1.ApplyAppRequest{Scripts: map[string]string{"box.star": boxScript},
-		Source: fmt.Sprintf("{app: %s, actors: {box: {file: box.star, %s}}}", app, options)})
+		Source: fmt.Sprintf("{app: %s, actors: {box: {file: box.star, %s}}}", app, options), Confirm: true})
 	c.check(err)
 	c.App = app
 	return res

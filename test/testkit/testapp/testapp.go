@@ -59,10 +59,10 @@ func (c *Client) check(err error) {
 	}
 }
 
-// Apply applies a file without waiting for its backfill.
+// Apply applies and confirms a file, without waiting for its backfill.
 func (c *Client) Apply(source string) *appv1.ApplyAppResponse {
 	c.T.Helper()
-	res, err := c.ApplyApp(c.T.Context(), &appv1.ApplyAppRequest{Source: source})
+	res, err := c.ApplyApp(c.T.Context(), &appv1.ApplyAppRequest{Source: source, Confirm: true})
 	c.check(err)
 	c.App = res.App
 	return res

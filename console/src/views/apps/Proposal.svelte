@@ -57,7 +57,7 @@
 </Panel>
 
 {#if asked}
-  {const { replaces, changes = [], warnings = [] } = $derived(asked)}
+  {const { replaces, changes = [], warnings = [], harms = [] } = $derived(asked)}
   {const [discarded, backfilled] = $derived([discarding(changes), changes.filter((c) => c.backfill)])}
   <Confirm
     title="{verb} as version {replaces + 1}?"
@@ -71,6 +71,7 @@
         the events that are still stored.
       </p>
     {/if}
+    {#each harms as harm, i (i)}<p class="notice bad">{harm}</p>{/each}
     {#each warnings as { message }, i (i)}<p class="notice warn">{message}</p>{/each}
     <p>
       {#if backfilled.length}

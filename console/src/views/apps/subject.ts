@@ -11,8 +11,10 @@ export type Scripts = Record<string, string>;
 export interface File {
   source: string;
   scripts?: Scripts;
-  /** The imported models, if they are not those of the newest version. */
+  /** The imported models of a stored version. */
   files?: { path?: string; digest?: string }[];
+  /** The stored version that it is. Applying it is then a rollback, which keeps that version's meaning. */
+  restores?: number;
 }
 
 export interface Revision extends File {
@@ -52,6 +54,8 @@ export interface Result {
 export interface Checked {
   errors: Note[];
   warnings?: Note[];
+  /** What the file would lose or refuse. Calling apply confirms them. */
+  harms?: string[];
   changes?: Change[];
   /** Applies a valid file, unless the newest version is another than the expected one. It is safe to repeat. */
   apply?: (expectedVersion: number, message: string) => Promise<Result>;
@@ -73,15 +77,17 @@ export const withLF = (source: string) => source.replace(/\r\n?/g, '\n');
 export const checkApp =
   (name?: string): Check =>
   async (file, signal) => {
-    type Response = { app: string; version: number; changes?: Change[]; warnings?: string[] };
-    const request = { source: file.source, files: file.files, scripts: file.scripts };
+    type Response = { app: string; version: number; changes?: Change[]; warnings?: string[]; harms?: string[] };
+    const request = file.restores
+      ? { rollbackApp: name, rollbackVersion: file.restores }
+      : { source: file.source, scripts: file.scripts };
     try {
       const dryRun = { ...request, dryRun: true, expectedVersion: name ? undefined : 0 };
-      const { app, changes = [], warnings } = await callApps<Response>('ApplyApp', dryRun, signal);
+      const { app, changes = [], warnings, harms } = await callApps<Response>('ApplyApp', dryRun, signal);
       if (name && app !== name) return { errors: [atKey(file, 'app', `this is the file of ${name}, not of ${app}`)] };
       const apply = (expectedVersion: number, message: string) =>
-        callApps<Response>('ApplyApp', { ...request, expectedVersion, message });
-      return { errors: [], warnings: warnings?.map(note), changes, apply, storesMessage: true };
+        callApps<Response>('ApplyApp', { ...request, expectedVersion, message, confirm: !!harms?.length });
+      return { errors: [], warnings: warnings?.map(note), harms, changes, apply, storesMessage: true };
     } catch (error) {
       if (!(error instanceof ApiError)) throw error;
       if (error.details.reason === 'VERSION_CONFLICT') return { errors: [atKey(file, 'app', error.message)] };
@@ -112,7 +118,7 @@ export const appVersions = ({ name, history = [], active, pending }: App): Appli
         signal,
       );
       const files = version.spec?.models?.filter((m) => m.digest).map((m) => ({ path: m.file, digest: m.digest }));
-      return { source: withLF(version.source ?? ''), files, scripts: scriptsOf(version.spec) };
+      return { source: withLF(version.source ?? ''), files, scripts: scriptsOf(version.spec), restores: number };
     },
   }));
 

@@ -113,7 +113,7 @@ func apply(t *grains.Turn, s *pb.App, e *pb.Apply) error {
 	}
 	s.History = append(s.History[max(0, len(s.History)-MaxHistory+1):],
 		&pb.Applied{Number: v.Number, Time: v.Applied, Seq: t.Seq(), Author: e.Author, AuthorName: e.AuthorName,
-			Message: e.Message})
+			Message: e.Message, Restores: e.Restores})
 	for _, event := range v.Spec.Events {
 		if len(s.EventTypes) < plan.MaxEventTypes && !slices.Contains(s.EventTypes, event.Name) {
 			s.EventTypes = append(s.EventTypes, event.Name)

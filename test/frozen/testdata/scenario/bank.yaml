@@ -21,7 +21,7 @@ ask:
     run: app call bank wallet/bob forward '{"to":"ada","cents":5}' --id 2
 
 then:
-  - {run: "app apply ${files}/bank.yaml", want: {unchanged: true}}
+  - {run: app rollback bank 1, want: {unchanged: true}}
   - run: app call bank wallet/bob forward '{"to":"ada","cents":5}' --id 4
     want: {result: 410}
   - run: app send bank sale '{"id":"s2","user":"ada","cents":100}' --wait

@@ -79,7 +79,7 @@ ask:
   - sql: SELECT count(*), sum(fraud), sum(card_spent_30d), sum(shop_payments) FROM checkout_payment_features
 
 then:
-  - {run: "app apply ${files}/checkout-2.yaml", want: {unchanged: true, version: 2}}
+  - {run: app rollback checkout 2, want: {unchanged: true, version: 2}}
   - run: app unlist checkout card nobody # migrates the entries
   {{template "decide" 3}}
   - run: app send checkout payment '{"id":"early","at":"{{hour 402}}","card":"c4","shop":"s1","country":"NO","cents":1200}'
@@ -94,7 +94,7 @@ then:
   - sql: SELECT stopped, fraud FROM checkout_payment_features WHERE id IN ('allowed-1', 'blocked-1') ORDER BY id
     want: [{stopped: 0, fraud: 0}, {stopped: 1, fraud: null}]
   - {run: app rollback checkout --wait, want: {version: 3, active: true}}
-  - {run: "app apply ${files}/checkout.yaml", want: {unchanged: true, version: 3}}
+  - {run: app rollback checkout 1, want: {unchanged: true, version: 3}}
 
 finally: # five frauds were added and one was withdrawn
   - {run: app get checkout shop s1, await: {features: {frauds: 20, payments: 146}}}

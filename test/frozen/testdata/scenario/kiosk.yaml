@@ -27,7 +27,7 @@ ask:
   - sql: SELECT total(cents) FROM kiosk_refund
 
 then:
-  - {run: "app apply ${files}/kiosk.yaml", want: {unchanged: true}}
+  - {run: app rollback kiosk 1, want: {unchanged: true}}
   - want: {accepted: 2} {{template "webhook" 2}}
   - call: SourceService/SendToSource
     with: {app: kiosk, source: shop, body: {{base64 "{}"}}, headers: {X-Shopify-Hmac-Sha256: {{hmac "wrong" "{}"}}}}

@@ -44,7 +44,7 @@ ask:
   - sql: SELECT * FROM market_transfer_decisions WHERE id IN ('t4', 't19') ORDER BY id
 
 then:
-  - {run: "app apply ${files}/market.yaml", want: {unchanged: true, version: 1}}
+  - {run: app rollback market 1, want: {unchanged: true, version: 1}}
   {{template "round" 20}}
   - run: app send market chargeback '{"transfer":"t6","at":"{{hour 30}}"}'
   - {call: AppService/ExplainDecision, with: {app: market, id: t29}, want: {decision: {rule: listed}}}

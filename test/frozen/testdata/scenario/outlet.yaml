@@ -60,7 +60,7 @@ then:
     await: [{logins: 1}, {logins: 2}, {logins: 3}]
   - run: app retract outlet order ch0 --yes
   # The refund of a declined order frees no room, once this feature of 0.8.0 has been backfilled.
-  - run: app apply ${files}/outlet-freed.yaml --wait
+  - run: app apply ${files}/outlet-freed.yaml --wait --yes
 
 finally:
   - {run: app get outlet buyer approved declined, want: [{features: {freed: 30}}, {features: {freed: 0, refunded: 30}}]}

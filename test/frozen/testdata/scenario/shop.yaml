@@ -25,7 +25,7 @@ ask:
   - sql: SELECT id, at, user, cents, outcome, rule, user_orders FROM shop_order_decisions ORDER BY at
 
 last:
-  - {run: "app apply ${files}/shop-2.yaml", want: {active: false}}
+  - {run: "app apply ${files}/shop-2.yaml --yes", want: {active: false}}
 
 recovered:
   - {run: "app get shop user imported --at {{hour 3}}", await: {version: 2, features: {spent: 46}}}
