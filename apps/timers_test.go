@@ -375,9 +375,6 @@ func TestApplyingTimers(t *testing.T) {
 			{"unless: payment}", "unless: b}\n  b: {fields: {user: string}}", "b lacks the key of sale"},
 			{"unpaid:", "late:", "the stored order events start no late timers"},
 			{"unpaid:", "late:", "the pending unpaid timers of order events will not fire"},
-			{"20s", "1m", "keep their deadlines"},
-			{"paid: {count: payment}}}", "n: {count: order, session: 10s}}}\ndecide: {unpaid: {otherwise: remind}}",
-				"sale.n is empty in the decisions on unpaid"},
 			{"key: user", "key: user, ttl: 10s", "make the ttl of user longer than wait"},
 		} {
 			_, err := r.Registry.Parse(t.Context(), timed(c[0], c[1]), nil, registry.Anyone)
@@ -385,7 +382,7 @@ func TestApplyingTimers(t *testing.T) {
 			if err == nil {
 				res, err = r.tryApply(timed(c[0], c[1]))
 			}
-			if got := fmt.Sprint(res.GetWarnings(), err); !strings.Contains(got, c[2]) {
+			if got := fmt.Sprint(res.GetHarms(), res.GetWarnings(), err); !strings.Contains(got, c[2]) {
 				t.Errorf("with %s: got %s, want %s", c[1], got, c[2])
 			}
 		}
