@@ -28,12 +28,18 @@ func (s *AppSchema) describeForFeeds(f *appField, w *tabular.Field) {
 		w.Computed = tabular.FeedCategories
 	case name == "category" && f.Type == appv1.Type_TYPE_STRING:
 		w.Computed = tabular.FeedCategory
+	case isSalePrice(f.Field):
+		w.Computed = tabular.FeedSalePrice
+	case name == "price" && !slices.ContainsFunc(s.declared.Fields, isSalePrice):
+		w.Computed = tabular.FeedPrice
 	case f.Name == spec.Delisted:
 		w.Computed = tabular.FeedHidden
 	case name == "parent" && f.Type == appv1.Type_TYPE_STRING && !w.Subject:
 		w.Computed = tabular.FeedGroup
 	}
 }
+
+func isSalePrice(f *appv1.Field) bool { return tabular.Normalize(f.Name) == "saleprice" }
 
 // catalogCheck finds the rows of a catalogue that would lose values unnoticed.
 type catalogCheck struct {

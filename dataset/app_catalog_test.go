@@ -177,6 +177,39 @@ func TestFeeds(t *testing.T) {
 	}
 }
 
+func TestSalePrices(t *testing.T) {
+	const google = "id,item_group_id,availability,price,sale_price,sale_price_effective_date\n" +
+		"plain,a,in_stock,30.00 EUR,,\nalways,a,in_stock,200.00 EUR,20.00 EUR,\nzero,b,in_stock,9.00 EUR,0.00 EUR,\n" +
+		"on,b,in_stock,50.00 EUR,40.00 EUR,2016-02-24T13:00-0800/2099-02-28T15:30Z\n" +
+		"past,b,in_stock,50.00 EUR,1.00 EUR,2016-02-24/2016-02-29\n" +
+		"later,b,in_stock,50.00 EUR,2.00 EUR,2099-02-24T13:00+01:00/2099-02-28T15:30+01:00\n"
+	const woo = "ID,Type,Published,In stock?,Regular price,Sale price,Date sale price starts," +
+		"Date sale price ends,Parent\n1,variable,1,1,,,,,\n2,variation,1,1,30,10,2016-02-24 0:00:00,,id:1\n" +
+		"3,variation,1,1,20,5,,2016-02-24 23:59:59,id:1\n"
+	today := time.Now().UTC().Add(time.Minute).Format(time.DateOnly)
+	for _, c := range []struct {
+		fields, file string
+		o            tabular.Options
+		want         string
+	}{
+		{want: "plain 1 30; always 1 20; zero 1 9; on 1 40; past 1 50; later 1 50", file: google},
+		{want: "a 2 20; b 4 9", file: google, o: tabular.Options{Map: map[string]string{"item": "item_group_id"}}},
+		{want: "always 1 200", file: google,
+			o: tabular.Options{Map: map[string]string{"price": "price"}, Where: []string{"id=always"}}},
+		{want: "on 1 50 40; past 1 50 -", fields: ", sale_price: double", file: google,
+			o: tabular.Options{Where: []string{"id=on|past"}}},
+		{want: "past 1 1", file: strings.Replace(google, "2016-02-29", today, 1),
+			o: tabular.Options{Where: []string{"id=past"}}},
+		{want: `line 6, column sale_price_effective_date: "2016-02-24" is not a start and an end`,
+			file: strings.Replace(google, "/2016-02-29", "", 1)},
+		{want: "1 2 10; 2 1 10; 3 1 20", file: woo},
+	} {
+		if got := readCatalog(t, "stock: int, price: double"+c.fields, c.file, c.o); !strings.Contains(got, c.want) {
+			t.Errorf("got %s, want %s", got, c.want)
+		}
+	}
+}
+
 func TestVariantsOfBadProducts(t *testing.T) {
 	const woo = "ID,Type,Published,In stock?,Regular price,Parent\n9,simple,1,1,5,\n2,variation,1,1,5,id:1\n"
 	const orphan = `9 1; line 3, column Parent: "id:1" names no valid product of the file`

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // The columns that are computed from a feed.
@@ -20,6 +21,9 @@ const (
 	FeedHidden = "is hidden"
 	// FeedGroup is the same for all variants of a product.
 	FeedGroup = "product group"
+	// FeedSalePrice is the sale price while the sale is on. FeedPrice is the same, or else the regular price.
+	FeedSalePrice = "current sale price"
+	FeedPrice     = "current price"
 )
 
 // feedKey is the name under which an index has the usual key of a feed. No header has it, because cells are trimmed.
@@ -58,6 +62,8 @@ type feedReader struct {
 	hasParents bool
 	// linked and unlinked count the variants with and without a valid product.
 	linked, unlinked int
+	// now decides which sales are on.
+	now time.Time
 }
 
 // offer is what one row says about itself.
@@ -70,6 +76,7 @@ type offer struct {
 	// stock is NaN if it is unknown.
 	stock  float64
 	hidden bool
+	prices prices
 	// pooled says that a variant sells from the stock of its product.
 	pooled bool
 	// malformed says that the cells may not be in their columns.
@@ -96,9 +103,9 @@ type variant struct {
 	line    int
 	inStock bool
 	price   float64
-	// prices has the cells of feedFormat.prices, and typed says which are numbers of a workbook.
-	prices []string
-	typed  []bool
+	prices  prices
+	// cells has those of feedFormat.prices.
+	cells []priceCell
 }
 
 // asFeed returns a view of the table if it is a feed, and otherwise the table itself.
@@ -108,7 +115,7 @@ func (t *Table) asFeed() *Table {
 		return t
 	}
 	view := *t
-	f := &feedReader{feedFormat: format, raw: t, view: &view, columns: map[string]*Column{}}
+	f := &feedReader{feedFormat: format, raw: t, view: &view, columns: map[string]*Column{}, now: time.Now()}
 	format.addSynonyms(t.names)
 	for name, found := range t.names[1] {
 		f.columns[name] = t.column(found[0])
@@ -152,6 +159,9 @@ func (f *feedReader) chooseComputed() {
 	if f.has(f.group, "parent") {
 		f.computed = append(f.computed, FeedGroup)
 	}
+	if f.has("saleprice") {
+		f.computed = append(f.computed, FeedPrice, FeedSalePrice)
+	}
 }
 
 // IsComputed reports whether a column is one of those that are added to a feed.
@@ -191,9 +201,12 @@ func (f *feedReader) offers(yield func(*Row, offer) bool) error {
 		if r.Err == nil {
 			f.unescape(r)
 			o = f.describe(f, r)
+			o.prices = f.pricesOf(r)
 		}
-		if o.variant && f.has("price") && !r.Missing(f.columns["price"]) && !IsNumber(f.text(r, "price")) {
-			r.Fail(f.columns["price"], "is not a number") // a merge would hide it
+		for _, name := range []string{"price", "saleprice"} {
+			if o.variant && f.has(name) && !r.Missing(f.columns[name]) && !IsNumber(f.text(r, name)) {
+				r.Fail(f.columns[name], "is not a number") // a merge would hide it
+			}
 		}
 		if r.Err != nil {
 			o = offer{parent: o.parent, malformed: o.malformed}
@@ -270,16 +283,15 @@ func (f *feedReader) addVariant(p *product, r *Row, o offer) {
 		p.stock += o.stock
 	}
 	p.hasPool = p.hasPool || o.pooled && o.stock > 0
-	v := variant{line: r.Line, inStock: o.stock > 0, price: math.Inf(1)}
-	if price, ok := NumberOf(f.text(r, "price")); ok {
+	v := variant{line: r.Line, inStock: o.stock > 0, price: math.Inf(1), prices: o.prices}
+	if price, ok := NumberOf(o.prices.selling.text); ok {
 		v.price = price
 	}
 	if p.best.line != 0 && !v.isBetter(p.best) {
 		return
 	}
 	for _, name := range f.prices {
-		v.prices = append(v.prices, strings.Clone(f.text(r, name)))
-		v.typed = append(v.typed, f.has(name) && r.isTyped(f.columns[name]))
+		v.cells = append(v.cells, f.priceCell(r, name))
 	}
 	p.best = v
 }
@@ -366,10 +378,10 @@ func (f *feedReader) summarizeIn(r *Row, o *offer, p *product) {
 	if p == nil || p.best.line == 0 {
 		return
 	}
-	o.stock, r.product = p.stock, p
+	o.stock, o.prices, r.product = p.stock, p.best.prices, p
 	for n, name := range f.prices {
 		if c := f.columns[name]; c != nil {
-			r.Cells[c.indexes[0]], r.typed[c.indexes[0]] = p.best.prices[n], p.best.typed[n]
+			r.Cells[c.indexes[0]], r.typed[c.indexes[0]] = p.best.cells[n].text, p.best.cells[n].typed
 		}
 	}
 }
@@ -382,6 +394,10 @@ func (f *feedReader) compute(r *Row, o offer, group string) {
 		switch {
 		case name == FeedGroup:
 			r.Cells[i] = group
+		case name == FeedPrice:
+			r.Cells[i], r.typed[i] = o.prices.selling.text, o.prices.selling.typed
+		case name == FeedSalePrice:
+			r.Cells[i], r.typed[i] = o.prices.sale.text, o.prices.sale.typed
 		case name == FeedHidden && o.hidden:
 			r.Cells[i] = "true"
 		case name == FeedCategory:
