@@ -47,7 +47,8 @@ assumes instead that the file was applied at that time, which reads less history
 JSON output: the message granary.app.v1.BacktestReport, with counts as numbers. It has app, event, label, otherwise,
 firstTime, lastTime, activeVersion, tested, editChanges and otherChanges (fromOutcome, toOutcome, cause, events,
 examples), changes (from the decisions at the time to the file's), money, outcomes, rules, models and warnings.
-Estimates are in estimate, estimatedMoney, young and youngPositive, and costs in summary, doubts, gains and curves.`,
+Estimates are in estimate, estimatedMoney, young and youngPositive, and costs in summary, doubts, gains and curves.
+A gain that could not be priced is null.`,
 		Example: `  granary app backtest app.yaml
   granary app backtest app.yaml --from 30d --to changed.csv`,
 		Args: cli.ExactArgs(1, "one app file, or - for standard input"),

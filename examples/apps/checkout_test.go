@@ -201,6 +201,6 @@ func TestCheckoutForNinetyDays(t *testing.T) {
 		c.wantWithin("the refused money by the later labels", refusedByDraft(late.Money), c.refused(), 0)
 		// The tolerances allow for chance: the rule hits only about 15 frauds, and each outweighs four genuine payments.
 		c.wantWithin("the estimate of the refused money", refusedByDraft(early.EstimatedMoney), c.refused(), 0.05)
-		c.wantWithin("the estimate of the gain", early.Gains[0].Gain, late.Gains[0].Gain, 0.25)
+		c.wantWithin("the estimate of the gain", early.Gains[0].GetGain(), late.Gains[0].GetGain(), 0.25)
 	})
 }

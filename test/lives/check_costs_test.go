@@ -54,13 +54,18 @@ func (r *run) checkGain(b backtest, allowed []*model.Gain) {
 	narrow("the number of unknown changes", int(got.Unknown), func(g *model.Gain) any { return g.Young + g.Stopped })
 	narrow("the number of estimated changes", int(got.Estimated), func(*model.Gain) any { return 0 })
 	narrow("whether the gain is per month", b.Monthly, func(g *model.Gain) any { return g.Monthly })
-	narrow("the gain", got.Gain, func(g *model.Gain) any { return g.Known })
-	narrow("the middle of the range", (got.Low+got.High)/2, func(g *model.Gain) any { return (g.Worst + g.Best) / 2 })
+	narrow("whether the gain is unknown", len(b.Gains) > 0 && got.Gain == nil,
+		func(g *model.Gain) any { return g.Young+g.Stopped > 0 })
+	if got.Gain != nil {
+		narrow("the gain", *got.Gain, func(g *model.Gain) any { return g.Known })
+	}
+	narrow("the middle of the range", (got.GetLow()+got.GetHigh())/2,
+		func(g *model.Gain) any { return (g.Worst + g.Best) / 2 })
 	narrow("whether the range has the worst and the best case", true, func(g *model.Gain) any {
-		return got.Low <= g.Worst+tolerance && got.High >= g.Best-tolerance
+		return got.GetLow() <= g.Worst+tolerance && got.GetHigh() >= g.Best-tolerance
 	})
 	narrow("whether the summary is right: "+b.Summary, true, func(g *model.Gain) any {
-		return strings.HasPrefix(b.Summary, startOfSummary(g, got.Low < 0 && got.High > 0))
+		return strings.HasPrefix(b.Summary, startOfSummary(g, got.GetLow() < 0 && got.GetHigh() > 0))
 	})
 	if allowed[0].Known != 0 {
 		r.counts["backtest's gain other than 0"]++

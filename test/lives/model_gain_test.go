@@ -11,7 +11,7 @@ import (
 
 const (
 	// Costs follows [App.File]. Its numbers are whole, so sums are exact.
-	Costs                            = "    costs: {fee: 15, margin: 2, review: 7}\n"
+	Costs                            = "    costs: {fee: 15, margin: 200%, review: 7}\n"
 	chargebackFee, margin, reviewFee = 15, 2, 7
 
 	day, month = 24 * time.Hour, 30 * 24 * time.Hour

@@ -19,7 +19,7 @@ const (
 
 // phase says why an event may tell little about the next month.
 type phase struct {
-	// Untrained says that a rule lacked its model, and Young that labels of its time are still to come.
+	// Untrained says that a rule of either version lacked its model, and Young that labels of its time are still to come.
 	Untrained, Young bool
 }
 
@@ -48,6 +48,16 @@ func (c calendar) add(key timeSlot, more stretch) {
 		more = stretch{s.Events + more.Events, min(s.First, more.First), max(s.Last, more.Last)}
 	}
 	c[key] = more
+}
+
+// has reports whether there are events with that value of [phase.Untrained].
+func (c calendar) has(untrained bool) bool {
+	for key := range c {
+		if key.Phase.Untrained == untrained {
+			return true
+		}
+	}
+	return false
 }
 
 // span returns the microseconds from the first event to the last, and the part of them in which business went on. That

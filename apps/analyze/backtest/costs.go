@@ -25,12 +25,10 @@ func (r *reporter) addStakes(result Result, e item) {
 		return
 	}
 	d, v := r.query.Event.Decider, r.evidence
+	untrained := result.active.untrained || len(result.Decision.Untrained) > 0
 	s := stake{Cohort: e.cohort(), From: treatmentOf(r.active, result.active.outcome),
-		To: treatmentOf(d, result.Decision.Outcome), Phase: phase{len(result.Decision.Untrained) > 0, v.isYoung(result)}}
+		To: treatmentOf(d, result.Decision.Outcome), Phase: phase{untrained, v.isYoung(result)}}
 	v.Calendar.note(result.Time, s.Phase)
-	if hasHindsight(result) {
-		v.Hindsight++
-	}
 	if !e.priced {
 		return
 	}

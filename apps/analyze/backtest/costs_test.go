@@ -120,10 +120,10 @@ func TestEstimateOfTheLastWeekAgreesWithLaterLabels(t *testing.T) {
 				t.Errorf("%s: estimated %s as %.0f, want about %.0f", name, what, pair[0], pair[1])
 			}
 		}
-		if g, later := early.Gains[0], late.Gains[0].Gain; later < g.Low || later > g.High || g.Low < 0 {
+		if g, later := early.Gains[0], late.Gains[0].GetGain(); later < g.GetLow() || later > g.GetHigh() || g.GetLow() < 0 {
 			t.Errorf("%s: estimated %v, and later got %.0f", name, g, later)
 		}
-		if g, later := early.Gains[0], late.Gains[0]; g.High-g.Low > s.wider*(later.High-later.Low) {
+		if g, later := early.Gains[0], late.Gains[0]; g.GetHigh()-g.GetLow() > s.wider*(later.GetHigh()-later.GetLow()) {
 			t.Errorf("%s: the interval of %v is too wide beside the later %v", name, g, later)
 		}
 		if got.Negative != 0 || !strings.Contains(fmt.Sprint(early.Doubts), "estimated") || late.Estimate != "" {
@@ -136,7 +136,7 @@ func TestIntervalOfKnownLabelsIsAsWideAsChance(t *testing.T) {
 	// A week has 420 suspect payments. Declining a fraud saves 7,500 ± 2,309, and declining another loses 900 ± 346.
 	want := 1.96 * math.Sqrt(420*(0.2*(7500*7500+2309*2309)+0.8*(900*900+346*346))) * 30 / 7
 	g := randomShop(1, 0, 2, 0.2).backtest(t, 42, 49, 80, "0.9", "0.5").Gains[0]
-	if got := (g.High - g.Low) / 2; math.Abs(got/want-1) > 0.1 {
+	if got := (g.GetHigh() - g.GetLow()) / 2; math.Abs(got/want-1) > 0.1 {
 		t.Errorf("got %v, want a margin of about %.0f", g, want)
 	}
 }
@@ -160,7 +160,8 @@ func TestSummaryOfCosts(t *testing.T) {
 		"The edit neither gains nor loses money.":               {"likely", "renamed"},
 		"gains about 109.00 EUR per month, which may be chance": {"0.9", "0.5"},
 		"gains about 2.00 EUR":                                  {"90000", "900000"},
-		", and loses about 1,500 JPY per month":                 {"0.9", "0.2"},
+		", and has an unknown effect in JPY.":                   {"0.9", "0.2"},
+		", and loses about 1,500 JPY per month":                 {"0.9", "0.2", "fee: 1500,", "", ", review: 200", ""},
 		"loses about 219.00 EUR":                                {"0.9", "0.2", "costs", "amount: eur_cents\n    costs"},
 
 		"The edit may lose up to 55.00 EUR or gain up to 12.00 EUR per month.": {"0.9", "0.99"},
@@ -191,7 +192,7 @@ func TestCurveAgreesWithEditsOfItsThreshold(t *testing.T) {
 		want := float64(current)
 		for _, g := range s.backtest(t, 0, 31, 60, "0.9", fmt.Sprint(p.Threshold)).Gains {
 			if g.Currency == c.Currency {
-				want -= g.Gain
+				want -= g.GetGain()
 			}
 		}
 		if math.Abs(p.Cost-want) > 1e-6 || p.Low != p.Cost {
@@ -216,7 +217,7 @@ func TestHeldOutEventsStandForStoppedOnes(t *testing.T) {
 	}
 	r := s.backtest(t, 0, 31, 70, "0.9", "0.99")
 	const want = 150*300 - 151*2500
-	if g := r.Gains[0]; g.Unknown != 0 || g.Estimated != 240 || math.Abs(g.Gain/want-1) > 0.05 {
+	if g := r.Gains[0]; g.Unknown != 0 || g.Estimated != 240 || math.Abs(g.GetGain()/want-1) > 0.05 {
 		t.Errorf("got %v, want a gain of %d", g, want)
 	}
 	if !strings.Contains(fmt.Sprint(r.Warnings), "31 of 31 true labels took longer than 21d") {
@@ -232,8 +233,38 @@ func TestGainLeavesOutTheTimeBeforeTheFirstTraining(t *testing.T) {
 	s.label("fraud", 31*day)
 	s.pay(60*day, 1000, "EUR", 0)
 	r := s.backtest(t, 0, 61, 90, "0.9", "0.5")
-	if len(r.Gains) != 1 || r.Gains[0].Gain != 11500 {
+	if len(r.Gains) != 1 || r.Gains[0].GetGain() != 11500 {
 		t.Errorf("got %v, want one fraud and its fee per month", r.Gains)
 	}
 	wantDoubt(t, r, "since the first training counts, 30 of the 60 days")
+}
+
+func TestDeletingAModelsRuleCostsAsMuchAsDisablingIt(t *testing.T) {
+	s := &shop{}
+	d := s.pay(0, 1000, "EUR", 0)
+	d.Scores[0].Value, d.Untrained = nil, []string{"likely"}
+	s.pay(30*day, 10000, "EUR", 0.95).Stopped = false
+	s.label("fraud", 31*day)
+	s.pay(60*day, 1000, "EUR", 0)
+	const rule = "      - {name: likely, when: risk >= 0.9, then: decline}\n"
+	for _, edit := range [][]string{{"0.9", "2"}, {rule, ""}, {rule, "", "{count: pay}", "{count: pay, over: 1d}"}} {
+		wantGain(t, s.backtest(t, 0, 61, 90, edit...), -11500, 0)
+	}
+}
+
+func TestUnpricedGainIsAbsent(t *testing.T) {
+	untrained, refunds := &shop{}, &shop{}
+	d := untrained.pay(0, 1000, "EUR", 0)
+	d.Scores[0].Value, d.Untrained = nil, []string{"likely"}
+	refunds.pay(0, -1000, "EUR", 0.6)
+	for want, r := range map[string]*appv1.BacktestReport{
+		"may lose up to":                       smallShop().backtest(t, 0, 31, 60, "0.9", "0.99"),
+		"an unknown effect in JPY":             smallShop().backtest(t, 0, 31, 60, "0.9", "0.2"),
+		"a model that has scored no event":     untrained.backtest(t, 0, 1, 60, "0.9", "0.5"),
+		"an unknown effect on 1 of the events": refunds.backtest(t, 0, 1, 60, "0.9", "0.5"),
+	} {
+		if !strings.Contains(r.Summary, want) || len(r.Gains) == 0 || r.Gains[len(r.Gains)-1].Gain != nil {
+			t.Errorf("got %q and %v, want %q and no gain", r.Summary, r.Gains, want)
+		}
+	}
 }

@@ -1,12 +1,14 @@
 package backtest
 
 import (
+	"cmp"
 	"fmt"
 	"math"
+	"slices"
 
-	"github.com/granary-dev/granary/grains/app/warning"
 	"github.com/granary-dev/granary/internal/duration"
 	"github.com/granary-dev/granary/internal/monetary"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
 func (r *reporter) doubt(format string, args ...any) {
@@ -18,24 +20,32 @@ func (r *reporter) addDoubts(p, all *pricing) {
 	out := r.report
 	if len(out.Gains) > 1 || p.isTooEarly() {
 		for _, g := range out.Gains[:min(len(out.Gains), maxSummaryCurrencies)] {
-			r.doubt("the edit %s%s", effectOf(out, g), intervalOf(out, g))
+			if g.Low != nil {
+				r.doubt("the edit %s%s", effectOf(out, g), intervalOf(out, g))
+			}
 		}
 	}
-	out.Doubts = append(out.Doubts, warning.OfMargin(out.Event, r.costs)...)
+	if slices.ContainsFunc(p.gains, func(g *appv1.BacktestGain) bool { return g.Low == nil }) {
+		r.doubt("fee and review are in %s, the most frequent currency; to price the others, let decide.%s.amount name a "+
+			"derived value in one currency, such as eur_cents", cmp.Or(p.money[0].Currency, "(no currency)"), out.Event)
+	}
+	if n := r.changesWithoutAmount(); n > 0 {
+		r.doubt("%s of the changed events have no price, because %s is missing, negative or too large",
+			countText(float64(n)), out.AmountField)
+	}
 	r.doubtLabels(p)
 	r.doubtTime(p, all)
 	r.doubtReviews(p)
-	if p.Hindsight > 0 {
-		r.doubt("%s of the events match today's rows of a named list; a row that was added because of a fraud catches "+
-			"that fraud in hindsight", countText(float64(p.Hindsight)))
+	out.Doubts = append(out.Doubts, p.hindsightWarning()...)
+}
+
+// hindsightWarning returns at most one.
+func (v *evidence) hindsightWarning() []string {
+	if v.Hindsight == 0 {
+		return nil
 	}
-	if r.money.unpriced > 0 {
-		r.doubt("events without a usable amount are left out")
-	}
-	if len(out.Tested.Money) > 1 && r.costs.Fee+r.costs.Review > 0 {
-		r.warn("fee and review count as the same number in each currency; for one answer, let decide.%s.amount name a "+
-			"derived value in one currency, such as eur_cents, and keep it out of the models' inputs", out.Event)
-	}
+	return []string{countText(float64(v.Hindsight)) + " of the events match today's rows of a named list; a row " +
+		"that was added because of a fraud catches that fraud in hindsight"}
 }
 
 func countText(n float64) string { return monetary.Format(n, 0) }

@@ -40,7 +40,7 @@ func wantDoubt(t *testing.T, r *appv1.BacktestReport, part string) {
 
 func wantGain(t *testing.T, r *appv1.BacktestReport, want, tolerance float64) {
 	t.Helper()
-	if g := r.Gains[0]; g.Unknown > 0 || math.Abs(g.Gain-want) > tolerance {
+	if g := r.Gains[0]; g.Unknown > 0 || math.Abs(g.GetGain()-want) > tolerance {
 		t.Errorf("got %v, want a gain of %.0f", g, want)
 	}
 }
@@ -166,7 +166,7 @@ func TestReviewIsPricedByItsVerdict(t *testing.T) {
 			declining = sale
 		}
 		r := s.backtest(t, 0, 1, 60, "then: review", "then: decline")
-		if r.Gains[0].Gain != c.cost-declining || r.Money[0].Missed != c.missed {
+		if r.Gains[0].GetGain() != c.cost-declining || r.Money[0].Missed != c.missed {
 			t.Errorf("%s: got %v and %v, want a cost of %v", name, r.Gains, r.Money[0], c.cost)
 		}
 	}
@@ -251,7 +251,7 @@ func TestListEntriesCountFromTheirOwnTime(t *testing.T) {
 
 func TestNewRuleOnANamedListIsDoubted(t *testing.T) {
 	file := draft(t, strings.NewReplacer("cents > 90000", "currency in lists.bad", "derive:",
-		"lists: {bad: {type: string}}\nderive:", "margin: 0.3", "margin: 30").Replace(pricedApp))
+		"lists: {bad: {type: string}}\nderive:").Replace(pricedApp))
 	q := editOf(draft(t, pricedApp), file)
 	q.Lists = plan.NewLists()
 	if err := q.Lists.Set(file.Active.Spec.Lists[0], []*appv1.ListRow{{Key: "JPY"}}); err != nil {
@@ -259,5 +259,4 @@ func TestNewRuleOnANamedListIsDoubted(t *testing.T) {
 	}
 	r := report(t, q, smallShop().events)
 	wantDoubt(t, r, "1 of the events match today's rows of a named list")
-	wantDoubt(t, r, "is 30, which means 3,000% of the amount; for 30%, write 0.3")
 }

@@ -195,14 +195,11 @@ func TestRangeAgreesWithTheWholeHistory(t *testing.T) {
 		want := changes(response(t, streamed, q, source))
 		q.From = from
 		ranged := response(t, streamed, q, source)
-		if got := changes(ranged); !proto.Equal(got, want) || strings.Contains(ranged.Report.String(), "assumes") {
+		if got := changes(ranged); !proto.Equal(got, want) {
 			t.Errorf("seed %d:\ngot  %v\nwant %v", seed, ranged, want)
 		}
 		q.EditTime = from
 		assumed := response(t, streamed, q, source)
-		if !strings.Contains(fmt.Sprint(assumed.Report.Warnings), "was applied at 2023-11-14T23:08:20Z") {
-			t.Errorf("seed %d: the warnings %q lack the time of the edit", seed, assumed.Report.Warnings)
-		}
 		if !proto.Equal(changes(assumed), want) {
 			disagreements++
 		}
@@ -239,20 +236,6 @@ func TestEventsDuringTheBacktestAreNoChangesOfTheEdit(t *testing.T) {
 	}
 	if r := response(t, streamed, q, source).Report; r.EditChanges != nil || r.OtherChanges == nil {
 		t.Errorf("got %v and %v", r.EditChanges, r.OtherChanges)
-	}
-}
-
-func TestReportSaysWhyARangeReadAllHistory(t *testing.T) {
-	file := fmt.Sprintf(scoredApp, plainCard)
-	a := draft(t, file)
-	undecided := []training.Event{{Type: "pay", JSON: `{"card":"c"}`, Arrived: minute(1)}}
-	for want, source := range map[string]string{"an event at 2023-11-14T22:14:20Z has no score": file,
-		"list its inputs": strings.Replace(file, ", inputs: [value]", "", 1)} {
-		q := editOf(a, draft(t, source))
-		q.From = minute(0)
-		if got := fmt.Sprint(report(t, q, undecided).Warnings); !strings.Contains(got, want) {
-			t.Errorf("got %s, want %q", got, want)
-		}
 	}
 }
 

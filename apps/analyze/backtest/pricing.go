@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/granary-dev/granary/grains/app/plan"
+	"github.com/granary-dev/granary/grains/app/spec"
 	"github.com/granary-dev/granary/internal/duration"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
@@ -44,8 +46,10 @@ type pricing struct {
 	whole, active int64
 	changes       changes
 	gains         []*appv1.BacktestGain
-	// awaitsLabels says that a gain or a curve has young events without an estimate.
-	awaitsLabels bool
+	// known is the first gain without its unknown events.
+	known float64
+	// awaitsLabels says that a gain has young events without an estimate, and curvesAwait that a curve has.
+	awaitsLabels, curvesAwait bool
 }
 
 func (p *prices) within(allowed phase) *pricing {
@@ -57,7 +61,8 @@ func (p *prices) within(allowed phase) *pricing {
 			continue
 		}
 		if _, known := p.oddsOf(s.Cohort); !known && s.Phase.Young && s.Cohort.Truth == young {
-			out.awaitsLabels = true
+			out.awaitsLabels = out.awaitsLabels || s.Rule == ""
+			out.curvesAwait = out.curvesAwait || s.Rule != ""
 		}
 		if s.Rule != "" {
 			continue
@@ -69,11 +74,25 @@ func (p *prices) within(allowed phase) *pricing {
 		out.changes.add(s, known, sum.Events)
 	}
 	for _, m := range p.money {
-		if g := gains[m.Currency]; g != nil {
+		g := gains[m.Currency]
+		if g == nil {
+			continue
+		}
+		if out.gains == nil {
+			out.known = out.scale() * g.expected
+		}
+		if p.lacksFeesIn(m.Currency) {
+			out.gains = append(out.gains, unpricedGain(m.Currency, uint64(g.events)))
+		} else {
 			out.gains = append(out.gains, g.report(m.Currency, out.scale()))
 		}
 	}
 	return out
+}
+
+// lacksFeesIn reports whether the costs have fees in another currency. They are in the most frequent one.
+func (p *prices) lacksFeesIn(currency string) bool {
+	return p.costs.Fee+p.costs.Review > 0 && currency != p.money[0].Currency
 }
 
 func (p *pricing) isMonthly() bool { return p.active >= minScaled.Microseconds() }
@@ -97,40 +116,77 @@ func (p *pricing) standsFor(all *pricing) bool {
 	if !p.isMonthly() || share < minMature || p.changes.events < minDensity*share*all.changes.events {
 		return false
 	}
-	if len(p.gains) == 0 {
+	if len(p.gains) == 0 || p.gains[0].Low == nil {
 		return true
 	}
 	own, other := p.gains[0], all.gains[0]
-	return own.Currency == other.Currency && own.Gain >= other.Low && own.Gain <= other.High
+	return own.Currency == other.Currency && p.known >= other.GetLow() && p.known <= other.GetHigh()
 }
 
 // price adds the gains, the curves, the summary and its doubts to the report.
 func (r *reporter) price(e *estimator) {
 	out := r.report
-	if r.costs == nil || len(out.Tested.Money) == 0 {
+	if r.costs == nil {
 		return
 	}
 	prices := &prices{estimator: e, costs: r.costs, stakes: e.Stakes.sorted(), money: out.Tested.Money,
 		misses: e.misses()}
 	all := prices.within(phase{Untrained: true, Young: true})
 	p := all
-	if slices.ContainsFunc(out.Rules, func(rule *appv1.BacktestRule) bool { return rule.Untrained > 0 }) {
-		// The time before a model's first training says nothing of the next month.
-		if trained := prices.within(phase{Young: true}); trained.isMonthly() {
+	if e.Calendar.has(true) { // the time before a model's first training says nothing of the next month
+		trained := prices.within(phase{Young: true})
+		editsModelRule := !slices.Equal(modelRules(r.active), modelRules(r.query.Event.Decider))
+		switch {
+		case editsModelRule && !e.Calendar.has(false):
+			out.Gains = []*appv1.BacktestGain{{}}
+			out.Summary = "The gain is unknown, because the edit changes the rule of a model that has scored no event."
+			return
+		case editsModelRule, trained.isMonthly():
 			p = trained
 		}
 	}
-	if p.awaitsLabels {
+	settled := p
+	if p.awaitsLabels || p.curvesAwait {
 		if mature := prices.within(phase{Untrained: p.phase.Untrained}); mature.standsFor(p) {
-			p = mature
+			settled = mature
 		}
 	}
+	if p.awaitsLabels { // a gain does not depend on whether the file has a curve
+		p = settled
+	}
 	out.Monthly, out.Gains = p.isMonthly(), p.gains
+	if n := r.changesWithoutAmount(); n > 0 {
+		out.Gains = append(out.Gains, unpricedGain("", n))
+	}
 	for _, c := range r.curves {
-		if out.Models[c.model].Scored > 0 {
-			out.Curves = append(out.Curves, r.plot(c, p))
+		if out.Models[c.model].Scored > 0 && len(p.money) > 0 {
+			out.Curves = append(out.Curves, r.plot(c, settled))
 		}
 	}
 	out.Summary = r.headline(p)
 	r.addDoubts(p, all)
+}
+
+// modelRules describes the live rules that read a model.
+func modelRules(d *plan.Decider) (rules []string) {
+	for i, rule := range d.Rules {
+		if !rule.Shadow && len(d.Reads(i).Models) > 0 {
+			rules = append(rules, rule.When+" "+spec.Effect(rule))
+		}
+	}
+	return rules
+}
+
+// changesWithoutAmount counts the events that the edit treats differently, and that are in no stake.
+func (r *reporter) changesWithoutAmount() (n uint64) {
+	for _, d := range r.report.EditChanges {
+		if treatmentOf(r.active, d.FromOutcome) == treatmentOf(r.query.Event.Decider, d.ToOutcome) {
+			continue
+		}
+		n += d.Events.Events
+		for _, m := range d.Events.Money {
+			n -= m.Events
+		}
+	}
+	return n
 }

@@ -235,6 +235,9 @@ func (r *reporter) addEvent(result Result) item {
 	}
 	e.stratum = r.observe(result, e)
 	r.overtaken.note(result.Row)
+	if hasHindsight(result) {
+		r.evidence.Hindsight++
+	}
 	if result.Corrected {
 		r.corrected++
 	}
@@ -426,20 +429,6 @@ func (r *reporter) summarize() *appv1.BacktestReport {
 			m.Source = "trained"
 		}
 	}
-	start := r.query.firstDecided()
-	if start != 0 && r.query.ByArrival() && !r.query.ClosedLoop {
-		warn("this assumes that the file was applied at %s: features of earlier decisions count the stored decisions "+
-			"before then", time.UnixMicro(start).UTC().Format(time.RFC3339))
-	}
-	switch {
-	case start == 0 || r.lastRetrained == 0:
-	case r.query.cheapestPass() == full:
-		warn("all earlier events were read to train a new or changed model; a new feature changes each model that " +
-			"does not list its inputs")
-	default:
-		warn("all earlier events were read for training, because an event at %s has no score of the current model; "+
-			"a range that starts later is faster", time.UnixMicro(r.lastRetrained).UTC().Format(time.RFC3339))
-	}
 	r.money.finish(out)
 	r.price(r.estimate())
 	for _, text := range warning.OfLines(r.query.App.Active.Version) {
@@ -465,12 +454,7 @@ func (r *reporter) summarize() *appv1.BacktestReport {
 		warn("%d of the events got no decision at the time; they count as changed unless the outcome is %s", r.undecided,
 			out.Otherwise)
 	}
-	if len(r.query.App.Active.Spec.Rank) > 0 {
-		warn("rank is not tested; features of shown items count the items that were returned at the time")
-	}
-	if r.query.Lists.HasNamed() {
-		warn("a key that was not looked up at the time gets today's row of a named list, which may be newer than the event")
-	}
+	out.Warnings = append(out.Warnings, r.evidence.hindsightWarning()...)
 	return out
 }
 

@@ -214,7 +214,7 @@ func checkShops(t *testing.T, seeds, percent int) {
 		for seed := range uint64(seeds) {
 			r, truth := simulate(seed+uint64(1000*i), c).backtest(t)
 			g := r.Gains[0]
-			covers := g.Low <= truth && truth <= g.High
+			covers := g.GetLow() <= truth && truth <= g.GetHigh()
 			switch {
 			case g.Unknown == 0 && covers:
 				covered++
@@ -224,7 +224,7 @@ func checkShops(t *testing.T, seeds, percent int) {
 			case covers:
 				bounded++
 			}
-			if g.Low > 0 && truth < 0 || g.High < 0 && truth > 0 {
+			if g.GetLow() > 0 && truth < 0 || g.GetHigh() < 0 && truth > 0 {
 				wrongSigns++
 			}
 			if !covers || i == 0 && g.Unknown > 0 {

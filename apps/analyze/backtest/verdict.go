@@ -24,6 +24,8 @@ func (r ruling) matches(rule string) bool { return slices.Contains(strings.Field
 type verdict struct {
 	ruling
 	fingerprints
+	// untrained says that a rule lacked its model.
+	untrained bool
 }
 
 // fingerprints are hashes of the live scores and of the lookups in lists.
@@ -31,6 +33,7 @@ type fingerprints struct{ scores, lookups uint64 }
 
 func verdictOf(d *appv1.Decision) verdict {
 	v := verdict{ruling: ruling{d.GetOutcome(), d.GetRule(), d.GetListed(), strings.Join(d.GetMatched(), " ")}}
+	v.untrained = len(d.GetUntrained()) > 0
 	for _, s := range d.GetScores() {
 		if !s.Shadow && s.Value != nil {
 			v.scores += maphash.String(seed, s.Model) * maphash.Comparable(seed, *s.Value)
@@ -45,10 +48,14 @@ func verdictOf(d *appv1.Decision) verdict {
 
 func (v *verdict) encode() extsort.Record {
 	r := extsort.Record{}.Text(v.outcome).Text(v.rule).Text(v.listed).Text(v.matched)
-	return r.Int(int64(v.scores)).Int(int64(v.lookups))
+	untrained := int64(0)
+	if v.untrained {
+		untrained = 1
+	}
+	return r.Int(int64(v.scores)).Int(int64(v.lookups)).Int(untrained)
 }
 
 func decodeVerdict(r extsort.Record) (*verdict, error) {
 	return &verdict{ruling{r.NextText(), r.NextText(), r.NextText(), r.NextText()},
-		fingerprints{uint64(r.NextInt()), uint64(r.NextInt())}}, nil
+		fingerprints{uint64(r.NextInt()), uint64(r.NextInt())}, r.NextInt() == 1}, nil
 }

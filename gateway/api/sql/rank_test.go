@@ -100,7 +100,7 @@ func TestBacktestOfRankingApp(t *testing.T) {
 		"decide: {click: {rules: [{name: once, when: item.shows == 1, then: review}]}}")
 	f.must(report, err)
 	matched := slices.ContainsFunc(report.Rules, func(r *appv1.BacktestRule) bool { return r.Matched == 1 })
-	if !matched || !strings.Contains(fmt.Sprint(report.Warnings), "rank is not tested") {
+	if !matched {
 		t.Errorf("got %v", report)
 	}
 }

@@ -90,9 +90,6 @@ func (l *Lists) AsOf(d *appv1.Decision, history bool) *Lists {
 	return lists
 }
 
-// HasNamed reports whether a named list has rows.
-func (l *Lists) HasNamed() bool { return l != nil && len(l.tables) > 0 }
-
 // Blocks reports whether the block list has a key of a ranked entity.
 func (l *Lists) Blocks(r *Ranker, key string) bool {
 	if l == nil || l.builtIn.Block.List == nil {

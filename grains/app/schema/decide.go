@@ -53,8 +53,9 @@ func decision() node {
 
 func costs() node {
 	return object(keys{
-		"fee":    number(0, spec.MaxFee).doc("What a missed fraud costs in addition to its amount."),
-		"margin": number(0, spec.MaxMargin).doc("The share of its amount that refusing a genuine event costs: 0.3 is 30%."),
+		"fee": number(0, spec.MaxFee).doc("What a missed fraud costs in addition to its amount."),
+		"margin": anyOf(number(0, 1), reference().with("pattern", `^[0-9.]+%$`)).
+			doc("The share of its amount that refusing a genuine event costs, such as 0.3 or 30%."),
 		"review": number(0, spec.MaxFee).doc("What one review costs."),
 	}, "margin")
 }

@@ -3,20 +3,22 @@ package spec
 import (
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"cel.dev/cel-go/cel"
 	"go.yaml.in/yaml/v3"
 
 	"github.com/granary-dev/granary/grains/compute/rule"
+	"github.com/granary-dev/granary/internal/excerpt"
 	"github.com/granary-dev/granary/internal/monetary"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
-// The bounds of costs. A margin above 1 stands for a customer who does not come back.
+// The bounds of costs. A margin above 100% stands for a customer who does not come back.
 const (
-	MaxFee    = 1e12
-	MaxMargin = 100
+	MaxFee           = 1e12
+	maxMarginPercent = 10_000
 )
 
 // amount reads the name of a numeric field or derived value.
@@ -46,16 +48,32 @@ func (p *parser) costs(n *yaml.Node, d *appv1.DecideSpec, event *appv1.EventSpec
 	case len(p.problems) > 0:
 	case o["margin"] == nil:
 		p.fail(n, "costs needs margin, the share of a genuine amount that refusing it loses; for example margin: 0.3")
-	case strings.HasSuffix(o["margin"].Value, "%"):
-		p.fail(o["margin"], "margin is a share of the amount, not a percentage; for 30%%, write margin: 0.3")
 	case d.Amount == "" && AmountField(nil, event) == "":
 		p.fail(n, "costs needs the amount of %s; name its field with amount", event.Name)
 	case !slices.ContainsFunc(p.spec.Labels, func(l *appv1.LabelSpec) bool { return l.Event == event.Name }):
 		p.fail(n, "costs needs a label that says which decisions were wrong, such as labels: {fraud: {of: %s}}", event.Name)
 	}
 	return &appv1.Costs{Fee: p.number(o["fee"], "fee", 0, MaxFee, false),
-		Margin: p.number(o["margin"], "margin", 0, MaxMargin, false),
+		Margin: p.margin(o["margin"]),
 		Review: p.number(o["review"], "review", 0, MaxFee, false)}
+}
+
+// margin reads a share or a percentage. A share above 1 is refused, because its author usually means a percentage.
+func (p *parser) margin(n *yaml.Node) float64 {
+	if n == nil {
+		return 0
+	}
+	text, isPercentage := strings.CutSuffix(p.text(n, "margin"), "%")
+	x, err := strconv.ParseFloat(text, 64)
+	switch {
+	case err == nil && isPercentage && x >= 0 && x <= maxMarginPercent:
+		return x / 100
+	case err == nil && !isPercentage && x >= 0 && x <= 1:
+		return x
+	}
+	p.fail(n, "margin must be a share from 0 to 1; got %q; write 0.3 or 30%%, or a percentage up to %d%%",
+		excerpt.Of(n.Value), maxMarginPercent)
+	return 0
 }
 
 // requiredText matches a term of a condition such as currency == "EUR".

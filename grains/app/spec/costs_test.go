@@ -26,7 +26,9 @@ func TestCosts(t *testing.T) {
 		"pay: {costs: {margin: 0.3}}":                     "needs the amount",
 		"refund: {costs: {margin: 0.3}}":                  "needs a label",
 		"pay: {amount: eur, costs: {fee: 1}}":             "needs margin",
-		"pay: {amount: eur, costs: {margin: 30%}}":        "for 30%, write margin: 0.3",
+		"pay: {amount: eur, costs: {margin: 30%}}":        "0 0.3 0",
+		"pay: {amount: eur, costs: {margin: 200%}}":       "0 2 0",
+		"pay: {amount: eur, costs: {margin: 30}}":         "write 0.3 or 30%",
 		"pay: {amount: eur, costs: {margin: 1, fee: -1}}": "fee must be a number",
 		"pay: {amount: eur, costs: {margin: 1, fees: 1}}": `did you mean "fee"`,
 	} {
