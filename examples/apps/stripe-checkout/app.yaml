@@ -123,15 +123,26 @@ derive:
   ratio: cents / account.usual
   new_device: device != customer.device
   abroad: card_country != shipping_country
+  # The model needs only the size of an amount, so rough minor units per dollar will do. Add your other currencies.
+  size: >-
+    cents / {'default': 100, 'usd': 100, 'eur': 90, 'gbp': 80, 'chf': 90, 'cad': 140, 'aud': 150, 'nzd': 170, 'sgd': 130,
+    'hkd': 780, 'sek': 1000, 'nok': 1000, 'dkk': 700, 'pln': 400, 'czk': 2300, 'brl': 550, 'mxn': 1900, 'inr': 8500,
+    'jpy': 150, 'krw': 1400}[unit]
 
 models:
-  risk: {learn: fraud}
+  risk:
+    learn: fraud
+    # Every number but cents and account.usual, whose unit depends on the currency.
+    inputs: [size, ratio, new_device, abroad, customer.orders, customer.cards, customer.failures, customer.stolen,
+      card.customers, card.failures, card.frauds, device.cards_1h, device.cards_7d, device.failures, device.stolen,
+      device.risk]
 
 decide:
   payment:
     entity: customer
     amount: cents
-    costs: {fee: 1500, margin: 0.3, review: 200}  # of a dispute, a lost sale and a review; replace them with yours
+    # Of a dispute, a lost sale and a review, in the minor unit of your main currency. Replace them with yours.
+    costs: {fee: 1500, margin: 0.3, review: 200}
     show: [card_country, shipping_country, customer.orders, device.cards_7d]
     rules:
       - {name: known_fraud, when: has(card.frauds) && card.frauds > 0, then: decline}
@@ -209,6 +220,10 @@ tests:  # granary app test app.yaml
     - {send: payment, with: {id: try1, customer: ada, device: d1, cents: 900, currency: eur}}
     - {send: payment, with: {id: try2, customer: ada, device: d2, cents: 15000, currency: krw}, expect: {outcome: approve}}
     - {send: payment, with: {id: try3, customer: ada, device: d3, cents: 4500, currency: EUR}, expect: {rule: unusual}}
+  the model does not take yen for cents:
+    - {send: payment, with: {id: try1, customer: ada, cents: 9000, currency: eur}, expect: {features: {size: 100}}}
+    - {send: payment, with: {id: try2, customer: bob, cents: 15000, currency: JPY}, expect: {features: {size: 100}}}
+    - {send: payment, with: {id: try3, customer: eve, cents: 9000, currency: vnd}, expect: {features: {size: null}}}
   the score decides the rest:
     - {send: payment, with: {id: try1, customer: ada, cents: 900}, scores: {risk: 0.1}, expect: {outcome: approve}}
     - {send: payment, with: {id: try2, customer: ada, cents: 900}, scores: {risk: 0.5}, expect: {outcome: review}}
