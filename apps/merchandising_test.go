@@ -18,7 +18,7 @@ lists: {promoted: {type: string, columns: {position: int}}}
 entities: {shop: {key: shop, features: {stock: {last: sale.stock}}}}
 rank:
   home: {each: shop, from: request, pin: lists.promoted,
-    score: {most: shop.stock, least: -shop.stock}, shares: {least: 0}}
+    score: {most: shop.stock, least: -shop.stock}, shares: {least: 0}, split: card}
 `
 
 func TestBlockedItemStaysHiddenThroughAFeedAndAnEdit(t *testing.T) {

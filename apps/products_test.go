@@ -111,7 +111,7 @@ func TestExclusionReadsOtherKeys(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		r := newSizedShop(t, "from: {current: item.stock}, product: item.parent, exclude: {visitor.bought: cookies}")
 		var cookies string
-		for i := range 31 {
+		for i := range 999 {
 			cookies += fmt.Sprintf(`"c%d",`, i)
 		}
 		r.sendAs("order", true, `{"visitor":"phone","lines":[{"sku":"boots-m"}]}`)
@@ -119,6 +119,7 @@ func TestExclusionReadsOtherKeys(t *testing.T) {
 		r.wantList(`{"cookies":[`+cookies+`"phone"]}`, "laces cap")
 		r.wantFailures(`{"cookies":[` + cookies + `"phone"]}`)
 		r.wantFailures(`{"cookies":[`+cookies+`"tablet","phone"]}`, "exclude")
+		r.wantList(`{"cookies":[`+cookies+`"tablet","phone"]}`, "")
 	})
 }
 

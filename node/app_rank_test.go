@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/actors"
@@ -219,4 +220,15 @@ func TestIdleNodeHidesABlockedItemWithoutTheListsShard(t *testing.T) {
 		list := rank()
 		return slices.Contains(list.GetUnavailable(), "lists") && rankedKeys(list) == items[1]
 	})
+
+	// A node that has the app but has never read its blocks returns no list.
+	router.shard = 0
+	s = apps.New(n.opts.Catalog, router, shardcall.SystemClock{})
+	a, err := s.Registry.Load(t.Context(), "store")
+	c.must(err)
+	router.shard = down
+	list, _, err := s.Rankings.Preview(t.Context(), a, &appv1.PreviewEventRequest{Event: "home", Json: request})
+	if status.Code(err) != codes.Unavailable {
+		t.Errorf("got %v, %v", list, err)
+	}
 }

@@ -57,7 +57,7 @@ func TestRuleFailsOnARetiredSeries(t *testing.T) {
 func TestRankingFailsOnARetiredSeries(t *testing.T) {
 	const visitor, item = `{"visitor":"ada"}`, `{"item":"x"}`
 	for _, c := range []struct{ view, rank, failed string }{
-		{visitor, "from: visitor.seen, exclude: visitor.seen", "[exclude from]"},
+		{visitor, "from: visitor.seen, exclude: visitor.seen", "[exclude]"},
 		{visitor, "from: visitor.seen", "[from]"},
 		{item, "from: {item.like: visitor.seen}", "[from]"},
 		{item, `from: visitor.seen, where: "!has(item.fans) || item.fans < 9"`, "[where]"},

@@ -148,7 +148,7 @@ func (s *Service) Preview(ctx context.Context, a *registry.App, req *appv1.Previ
 	at := ranker.Request.Time(request.Fields, now)
 	store := &rankStore{Service: s, ctx: ctx, app: a, at: at, now: at == now, fresh: true}
 	list, missing := request.Preview(store, req.Why)
-	return list, missing, nil
+	return list, missing, store.err
 }
 
 func rankerOf(a *registry.App, event string) (*plan.Ranker, error) {

@@ -5,10 +5,12 @@ import (
 	"context"
 	"time"
 
+	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/apps/registry"
 	"github.com/granary-dev/granary/apps/serve/itemindex"
+	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/cluster/routing/shardcall"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/app"
@@ -28,6 +30,11 @@ const (
 	rankTimeout, probeTimeout = 500 * time.Millisecond, 50 * time.Millisecond
 	suspectFor                = 2 * time.Second
 )
+
+func errNoBlocks() error {
+	return &answer.Refusal{Code: codes.Unavailable, Reason: answer.ShardUnavailable, RetryAfter: rankTimeout,
+		Message: "this node has no copy of the app's blocked items, and their shard is unavailable; retry"}
+}
 
 type copyKey struct {
 	view *plan.View
@@ -53,7 +60,7 @@ type rankStore struct {
 	now, fresh bool
 	// delayed says that a read with the full timeout has failed.
 	delayed bool
-	// err is that of the owner's read.
+	// err is that of a read without which there is no list: of the owner, or of the blocks.
 	err error
 }
 
@@ -179,9 +186,13 @@ func (r *rankStore) Lists() (*plan.Lists, bool) {
 		lists, err := r.lists.Read(ctx, declared)
 		return lists, 0, err // the caches of lists count the rows
 	})
-	// The node refreshes its kept copy even while it ranks nothing, so that one has the latest blocks.
-	if value == nil || degraded && r.kept(grain) != nil {
+	switch {
+	case degraded && r.kept(grain) != nil:
+		// The node refreshes its kept copy even while it ranks nothing, so that one has the latest blocks.
 		return listkind.LastLists(r.kept, declared, r.Grains.Clock.Now().UnixMicro()), true
+	case value == nil:
+		r.err = cmp.Or(r.err, errNoBlocks())
+		return plan.NewLists(), true
 	}
 	return value.(*plan.Lists).Fresh(), degraded
 }

@@ -8,7 +8,7 @@ events:
       item: string
       parent: string
       category: string
-      price: double
+      price: double  # from a shop's export, the sale price while the sale is on
       stock: int
       partial: {type: bool, value: "(has(stock) || has(price)) && !has(parent) && !has(category)"}
       shop: {type: string, value: "'main'"}
@@ -87,8 +87,6 @@ entities:
 derive:
   # A price lists a new key only in a shop without categories and parents. Elsewhere it is an update of an unknown key.
   known: has(item.catalog_delisted) || !has(shop.first_record)
-  # Unlike exclude, a condition also hides the item while the bans cannot be read.
-  banned: (has(visitor.banned) && item in visitor.banned) || (has(user) && has(user.banned) && item in user.banned)
 
 labels:
   clicked: {of: home, by: click.list, item: click.item, otherwise: false, after: 30m}
@@ -118,7 +116,7 @@ rank:
     at_most: {item.parent: 1}  # one size of each product
     where: >-
       (has(item.catalog_delisted) || has(item.price)) && known &&
-      item.stock > 0 && !banned && (!has(max_price) || item.price <= max_price) &&
+      item.stock > 0 && (!has(max_price) || item.price <= max_price) &&
       (!has(category) || item.category == category)
     score: {control: source.score, learnt: ctr}
     shares: {learnt: 0.2}
@@ -132,7 +130,7 @@ rank:
               {visitor.bought: user.cookies}, {visitor.banned: user.cookies}]
     product: item.parent
     at_most: {item.parent: 1}
-    where: (has(item.catalog_delisted) || has(item.price)) && known && item.stock > 0 && !banned
+    where: (has(item.catalog_delisted) || has(item.price)) && known && item.stock > 0
   cart:
     each: item
     from: [{item.with: contents}, {current: item.visitors}, {product.sizes: item.parent}]
@@ -140,7 +138,7 @@ rank:
               {visitor.bought: user.cookies}, {visitor.banned: user.cookies}]
     product: item.parent
     at_most: {item.parent: 1}
-    where: (has(item.catalog_delisted) || has(item.price)) && known && item.stock > 0 && !banned
+    where: (has(item.catalog_delisted) || has(item.price)) && known && item.stock > 0
 
 tests:  # granary app test app.yaml
   a visitor gets what others viewed with the same item:

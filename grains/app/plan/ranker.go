@@ -77,6 +77,8 @@ type RankSource struct {
 	Index *ItemIndex // or nil
 	// ByProduct says that the sizes of a product share the source's popularity or pairs.
 	ByProduct bool
+	// ByTotal says that Index orders by a count or a sum, the largest first.
+	ByTotal bool
 }
 
 // compileRanker takes any event. That of shown items gives its request, which precedes it, a ranker.
@@ -122,8 +124,9 @@ func (r *Ranker) itemAge() time.Duration { return time.Duration(r.StaleMicros) *
 
 func (r *Ranker) compileSource(v *Version, s *appv1.RankSource, variables []rule.Variable) RankSource {
 	if s.Current {
+		order := r.itemQuery(spec.Index(r.Shown.Columns, s.Name))
 		return RankSource{Name: "current" + strings.TrimPrefix(s.Name, r.Each), keyColumn: r.Shown.keyColumn(s.Seeds),
-			Index: r.compileIndex(s, variables)}
+			Index: r.compileIndex(s, variables), ByTotal: !s.Ascending && addsUp(order)}
 	}
 	if s.Name == spec.RequestSource {
 		return RankSource{Name: s.Name, keyColumn: keyColumn{Column: -1}}
@@ -175,7 +178,7 @@ func (r *Ranker) compileSizes() {
 			continue
 		case r.SizesView == nil:
 		case s.Current:
-			source.ByProduct = !s.Ascending && addsUp(r.itemQuery(spec.Index(r.Shown.Columns, s.Name)))
+			source.ByProduct = source.ByTotal
 		case source.View != nil:
 			source.ByProduct = source.View.Entity == r.Item.Entity && source.View.Features[0].Scores
 		}

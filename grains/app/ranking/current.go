@@ -14,6 +14,9 @@ const (
 	maxDepth = 10_000
 	// An exploration examines at least minSample of a pool of new items. The lists of a node share the pool.
 	minSample, samplePool = 8, 256
+	// idleWeight scales the score of an item for which a source has no value. Such items tie, and come in the order of
+	// their keys, so they must not outweigh what another source knows.
+	idleWeight = 1e-6
 )
 
 // ItemQuery asks for the first items of a category. Its fields are as in ItemsRequest.
@@ -43,8 +46,8 @@ type cursor struct {
 	source string
 	weight float64
 	more   bool
-	// byProduct is as in [plan.RankSource].
-	byProduct bool
+	// byProduct and byTotal are as in [plan.RankSource].
+	byProduct, byTotal bool
 }
 
 // categories returns those that the request names for a source, or "" for the whole catalogue.
@@ -76,7 +79,7 @@ func (w *ranking) addCurrent(s plan.RankSource) {
 	for i, category := range w.categories(s) {
 		q := ItemQuery{Index: s.Index, Category: category}
 		w.cursors = append(w.cursors, cursor{ItemQuery: q, source: s.Name, weight: listWeight / float64(1+i),
-			byProduct: s.ByProduct})
+			byProduct: s.ByProduct, byTotal: s.ByTotal})
 		w.advance(len(w.cursors)-1, max(int(w.Candidates), w.request.Limit))
 	}
 }
@@ -103,10 +106,18 @@ func (w *ranking) advance(i, depth int) {
 	for rank, key := range items.Keys {
 		c := w.find(key)
 		if c.cursors&(1<<i) == 0 {
-			c.add(from.source, float64(from.weight*scoreAt(rank)))
+			c.add(from.source, float64(from.weightOf(items.Values[rank])*scoreAt(rank)))
 			c.cursors |= 1 << i
 		}
 	}
+}
+
+// weightOf takes an [IndexEntry.Value], which is negative for a total above 0.
+func (c *cursor) weightOf(value float64) float64 {
+	if math.IsInf(value, 1) || c.byTotal && value >= 0 {
+		return c.weight * idleWeight
+	}
+	return c.weight
 }
 
 // deepen adds further current items. It returns false once every source has ended or reached maxDepth.

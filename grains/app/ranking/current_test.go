@@ -2,6 +2,7 @@ package ranking
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/grains/app/spec"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
 func (fakeStore) Current(ItemQuery) Items { return Items{} }
@@ -22,7 +24,7 @@ type catalogStore struct {
 func (s *catalogStore) Current(q ItemQuery) Items {
 	items := Items{More: q.Limit < s.size}
 	for i := range min(q.Limit, s.size) {
-		items.Keys = append(items.Keys, strconv.Itoa(i))
+		items.Keys, items.Values = append(items.Keys, strconv.Itoa(i)), append(items.Values, float64(i))
 	}
 	s.reads += len(items.Keys)
 	return items
@@ -52,6 +54,32 @@ func TestCurrentReadsOnlyAsDeepAsNeeded(t *testing.T) {
 		if got != test.want || store.reads > test.maxReads || list.Items[0].Key != strconv.Itoa(test.first) {
 			t.Errorf("%+v: got %v after %d reads", test, list, store.reads)
 		}
+	}
+}
+
+// quietStore has no recent views of any item, so that index has them in the order of their keys.
+type quietStore struct{ fakeStore }
+
+func (quietStore) Current(q ItemQuery) Items {
+	x, _ := NewIndexer(q.Index.Definition)
+	if x.Order.Aggregate == appv1.Aggregate_AGGREGATE_COUNT {
+		return Items{Keys: []string{"a", "b", "x", "y", "z"}, Values: make([]float64, 5)}
+	}
+	return Items{Keys: []string{"z", "y", "x", "b", "a"}, Values: []float64{-9, -8, -7, -1, math.Inf(1)}}
+}
+
+func TestItemsWithoutAValueGainNothingFromTheirKeys(t *testing.T) {
+	r := compileText(t, `{app: s, edition: 2,
+  events: {view: {fields: {item: string, price: int}}, home: {fields: {id: int}}},
+  entities: {item: {key: item, features: {recent: {count: view, over: 1h}, best: {max: view.price}}}},
+  rank: {home: {each: item, from: [{current: item.recent}, {current: item.best}]}}}`).Event("home").Ranker
+	req, _ := ReadRequest(r, "{}", 1)
+	got := ""
+	for _, item := range req.Rank(quietStore{}).Ranking.Items {
+		got += item.Key
+	}
+	if got != "zyxba" {
+		t.Errorf("got %s", got)
 	}
 }
 

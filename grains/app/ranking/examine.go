@@ -133,6 +133,9 @@ func (w *ranking) filter(c *candidate) (reason string) {
 		return reasonBlocked
 	case w.hasProduct(w.isExcluded):
 		return reasonExcluded
+	case w.lacksExclusions, w.lacksProducts && w.hasProduct(func(string) bool { return true }):
+		note(&w.out.Failed, "exclude")
+		return reasonUnavailable
 	case w.ProductColumn >= 0 && w.precisions[w.ProductColumn] == aggregate.Cut: // it may be blocked
 		note(&w.out.Failed, "product")
 		return reasonUnavailable

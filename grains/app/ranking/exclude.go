@@ -7,46 +7,41 @@ import (
 	"github.com/granary-dev/granary/grains/app/plan"
 )
 
-// maxExcludedReads bounds the excluded items whose products one list reads.
-const maxExcludedReads = 2000
+// These bound the keys for which an exclusion reads its feature, and the excluded items whose products are read.
+const maxExclusionSeeds, maxExcludedReads = 1000, 10_000
 
-// maxExclusionSeeds bounds the keys for which an exclusion reads its feature.
-const maxExclusionSeeds = 32
-
-// markExcluded must precede the sources.
-func (w *ranking) markExcluded() {
+// markExcluded must precede the sources. It reports false if any item may be excluded without being marked.
+func (w *ranking) markExcluded() bool {
 	for _, keys := range w.Exclusions {
-		if w.isUnread(keys.Column) {
-			note(&w.out.Failed, "exclude")
-		}
-		if keys.View == nil {
+		switch {
+		case w.isUnread(keys.Column):
+			return false
+		case keys.View == nil:
 			w.excludeKeys(keys.ValueIn(w.row))
-		} else {
-			w.excludeSeeded(keys)
+		case !w.excludeFeature(keys.View, w.seeds(keys, maxExclusionSeeds+1), maxExclusionSeeds):
+			return false
 		}
 	}
-	if w.ProductView != nil {
-		w.excludeProducts()
-	}
+	w.lacksProducts = w.ProductView != nil && !w.excludeProducts()
+	return true
 }
 
-func (w *ranking) excludeSeeded(s plan.RankSource) {
-	seeds := w.seeds(s, maxExclusionSeeds+1)
-	if len(seeds) > maxExclusionSeeds {
-		note(&w.out.Failed, "exclude")
-		seeds = seeds[:maxExclusionSeeds]
+// excludeFeature excludes what a feature has for some grain keys, and reports whether it could read all of them.
+func (w *ranking) excludeFeature(v *plan.View, keys []string, limit int) bool {
+	if len(keys) > limit {
+		return false
 	}
-	for _, c := range w.store.Read(s.View, seeds)() {
+	for _, c := range w.store.Read(v, keys)() {
 		switch {
 		case c == nil:
-			note(&w.out.Unavailable, s.View.Name)
-			note(&w.out.Failed, "exclude")
+			note(&w.out.Unavailable, v.Name)
+			return false
 		case c.Values[0] == nil && c.Precisions[0] == aggregate.Cut:
-			note(&w.out.Failed, "exclude")
-		default:
-			w.excludeKeys(c.Values[0])
+			return false
 		}
+		w.excludeKeys(c.Values[0])
 	}
+	return true
 }
 
 func (w *ranking) excludeKeys(keys any) {
@@ -56,7 +51,7 @@ func (w *ranking) excludeKeys(keys any) {
 }
 
 // excludeProducts adds the products of the excluded items, so that the buyer of one size is offered no other.
-func (w *ranking) excludeProducts() {
+func (w *ranking) excludeProducts() bool {
 	var keys []string
 	for i := range w.candidates {
 		key, err := w.Item.ParseKey(w.candidates[i].key)
@@ -64,21 +59,7 @@ func (w *ranking) excludeProducts() {
 			keys = append(keys, key)
 		}
 	}
-	if len(keys) > maxExcludedReads {
-		note(&w.out.Failed, "exclude")
-		keys = keys[:maxExcludedReads]
-	}
-	for _, c := range w.store.Read(w.ProductView, keys)() {
-		switch {
-		case c == nil:
-			note(&w.out.Unavailable, w.Each)
-			note(&w.out.Failed, "exclude")
-		case c.Precisions[0] == aggregate.Cut:
-			note(&w.out.Failed, "exclude")
-		default:
-			w.excludeKeys(c.Values[0])
-		}
-	}
+	return w.excludeFeature(w.ProductView, keys, maxExcludedReads)
 }
 
 func (w *ranking) isExcluded(key string) bool {

@@ -85,7 +85,8 @@ func TestAtMostCountsElementsButNotNulls(t *testing.T) {
 }
 
 func TestPagesAreFullAndNeverRepeat(t *testing.T) {
-	s := newPagedShop(t, "", "at_most: {item.parent: 2}, explore: 0.2, score: {up: item.price, down: -item.price}")
+	s := newPagedShop(t, "who: string",
+		"at_most: {item.parent: 2}, explore: 0.2, split: who, score: {up: item.price, down: -item.price}")
 	for seed := range uint64(50) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		var seen []string

@@ -47,7 +47,7 @@ func (w *ranking) explain(key string) *appv1.MissingItem {
 		m.Reasons = []string{reasonExcluded}
 	case w.isOnEarlierPage(key):
 		m.Reasons = []string{reasonEarlierPage}
-	case !named:
+	case !named && !w.lacksExclusions:
 		m.Reasons = []string{reasonNoSource}
 	}
 	examined, reason := c.examined, reasonInvalidKey

@@ -57,6 +57,8 @@ type ranking struct {
 	candidates []candidate
 	indexes    map[string]int
 	lastList   int
+	// With lacksExclusions any item may be excluded, and with lacksProducts any that has a product.
+	lacksExclusions, lacksProducts bool
 	// cursors read the sources of current items.
 	cursors []cursor
 
@@ -94,7 +96,7 @@ func note(names *[]string, name string) {
 	}
 }
 
-// Rank makes a list. It returns no item for which where or at_most could not be checked.
+// Rank makes a list. It returns no item for which exclude, where or at_most could not be checked.
 func (req *Request) Rank(store Store) *pb.Ranked {
 	w := rankings.Get().(*ranking)
 	defer w.release()
@@ -112,9 +114,13 @@ func (w *ranking) rank(req *Request, store Store) *pb.Ranked {
 	w.readContext()
 	w.readModels()
 	w.loadToken()
-	w.markExcluded()
-	w.gather()
-	w.reservePins()
+	w.lacksExclusions = !w.markExcluded()
+	if w.lacksExclusions {
+		note(&w.out.Failed, "exclude")
+	} else {
+		w.gather()
+		w.reservePins()
+	}
 	w.examine(w.firstBatch())
 	w.skipOffset()
 	w.journal(ranked, w.requestedPage())

@@ -74,6 +74,7 @@ func (w *ranking) sizesOf(products []string) map[string][]string {
 }
 
 // readByProduct orders current items as if the first size of each product had the popularity of all its sizes.
+// The values keep their order, which still tells the items with a total from the others.
 func (w *ranking) readByProduct(source string, q ItemQuery) Items {
 	limit := q.Limit
 	q.Limit = max(limit, pooledDepth)
@@ -82,7 +83,8 @@ func (w *ranking) readByProduct(source string, q ItemQuery) Items {
 	if limit > len(keys) {
 		keys = slices.Concat(keys, items.Keys[len(keys):])
 	}
-	return Items{Keys: keys[:min(limit, len(keys))], More: items.More || len(items.Keys) > limit}
+	n := min(limit, len(keys))
+	return Items{Keys: keys[:n], Values: items.Values[:n], More: items.More || len(items.Keys) > limit}
 }
 
 func (w *ranking) pooledHead(items Items) []string {

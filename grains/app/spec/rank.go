@@ -291,8 +291,9 @@ func (p *parser) split(r *appv1.RankSpec, o map[string]*yaml.Node) {
 	switch {
 	case o["split"] != nil && !slices.Contains(known, r.Split):
 		p.fail(o["split"], "%s", spelling.Unknown("entity or field of "+r.Name, r.Split, known))
-	case o["split"] == nil && len(r.Variants) > 1:
-		p.warn(o["score"], "each request gets a variant of its own; add split: ENTITY to give a visitor always the same")
+	case o["split"] == nil && len(r.Variants) > 1 && len(known) > 0:
+		p.fail(o["score"], "variants need the key that keeps a visitor in one of them; add split with one of %s",
+			excerpt.List(known, maxListedLines))
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/granary-dev/granary/grains/compute/rule"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
@@ -45,15 +46,13 @@ func (p *parser) addDelisting(event *appv1.EventSpec, at *yaml.Node) {
 	switch role := subjectOf(p.spec, event); {
 	case Index(p.spec.Rank, event.Name) >= 0:
 		p.fail(at, "%s asks for a list, so it is not the record of a key; remove replaces", event.Name)
-	case role == "":
-		p.warn(at, "replaces clears nothing; add a feature such as {last: %s.FIELD}", event.Name)
-	default:
+	case role != "":
 		entity := EntityOf(p.spec, role)
-		p.warnOfLateCatalog(entity, role, event.Name, at)
 		f := &appv1.Feature{Name: event.Name + "_" + Delisted, Aggregate: appv1.Aggregate_AGGREGATE_LAST,
 			Event: event.Name, Field: Find(event.Fields, Delisted), Type: typeBool, Role: Find(entity.Roles, role).GetName(),
 			Whole: true, Delisting: true}
 		if !adoptDeclared(entity, f) {
+			p.checkCatalogOrder(entity, role, event.Name, at)
 			p.addFeature(entity, f, at)
 		}
 	}
@@ -77,17 +76,18 @@ func adoptDeclared(entity *appv1.EntitySpec, implicit *appv1.Feature) bool {
 	return true
 }
 
-// warnOfLateCatalog finds an event that looks more like the catalogue than the first replacing event does.
-func (p *parser) warnOfLateCatalog(entity *appv1.EntitySpec, role, event string, at *yaml.Node) {
-	i := slices.IndexFunc(entity.Features, IsDelisting)
-	if i < 0 || len(p.spec.Rank) == 0 {
+// checkCatalogOrder refuses a first replacing event if a later one looks more like the catalogue.
+func (p *parser) checkCatalogOrder(entity *appv1.EntitySpec, role, first string, at *yaml.Node) {
+	if len(p.spec.Rank) == 0 || slices.ContainsFunc(entity.Features, IsDelisting) {
 		return
 	}
-	first := entity.Features[i].Event
-	declared := len(attributes(entity, role, first)) - 1 // without EVENT_delisted
-	if len(attributes(entity, role, event)) > declared {
-		p.warn(at, "only %s takes items out of rankings, because it comes first; if %s is the catalogue, move it up",
-			first, event)
+	for _, e := range p.spec.Events {
+		hasMore := len(attributes(entity, role, e.Name)) > len(attributes(entity, role, first))
+		if e.Replaces && hasMore && subjectOf(p.spec, e) == role {
+			p.fail(at, "only the first event with replaces takes items out of rankings; move %s above %s, or, if %[2]s is the "+
+				"catalogue, give %s the feature %[2]s_delisted: {last: %[2]s.delisted}", e.Name, first, entity.Name)
+			return
+		}
 	}
 }
 
@@ -116,16 +116,18 @@ func attributes(entity *appv1.EntitySpec, role, event string) []*appv1.Feature {
 	})
 }
 
-// warnOfUnlisted finds a ranking that returns keys which have had only updates, and never a whole record.
-func (p *parser) warnOfUnlisted(r *appv1.RankSpec, at *yaml.Node) {
+// warnOfUnlisted keeps the keys that have had only updates out of a ranking, unless its filter decides on them.
+func (p *parser) warnOfUnlisted(r *appv1.RankSpec, _ *yaml.Node) {
 	features := EntityOf(p.spec, r.Each).Features
 	i := slices.IndexFunc(features, IsDelisting)
 	if i < 0 || features[i].Where == "" {
 		return
 	}
-	name := r.Each + "." + features[i].Name
-	if !strings.Contains(r.Where, name) {
-		p.warn(at, "a stock update for an unknown key may put it into the lists; add has(%s) to where", name)
+	switch name := r.Each + "." + features[i].Name; {
+	case r.Where == "":
+		r.Where = "has(" + name + ")"
+	case !strings.Contains(r.Where, name):
+		r.Where = rule.Canonical("has(" + name + ") && (" + r.Where + ")")
 	}
 }
 

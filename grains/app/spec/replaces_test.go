@@ -25,8 +25,7 @@ func TestCatalogMessages(t *testing.T) {
 		"{current: item.FEATURE}":             {"request", "shelf.fresh", ", replaces: true", ""},
 		"replaces adds the bool field":        {"stock: int", "stock: int, delisted: bool"},
 		"home asks for a list":                {"home: {fields", "home: {replaces: true, fields"},
-		"replaces clears nothing":             {"events:", "events:\n  other: {fields: {x: int}, replaces: true}"},
-		"only sale takes items out":           {"events:", "events:\n  sale: {fields: {item: string}, replaces: true}"},
+		"move catalog above sale":             {"events:", "events:\n  sale: {fields: {item: string}, replaces: true}"},
 		"as in catalog.sizes.eu":              {"count: catalog", "last: catalog.sizes"},
 		`member of sizes "us"`:                {"count: catalog", "last: catalog.sizes.us"},
 		"have no members; write catalog.tags": {"count: catalog", "last: catalog.tags.x"},
@@ -40,14 +39,27 @@ func TestCatalogMessages(t *testing.T) {
 	}
 }
 
-func TestRankingOfUnlistedKeysIsReported(t *testing.T) {
-	for where, want := range map[string]bool{"item.stock > 0": true, "has(item.catalog_delisted)": false} {
-		_, warnings, err := spec.Check(`{app: a, edition: 2, rank: {home: {each: item, from: request, where: `+where+`}},
+func TestDeclaredDelistingNamesTheCatalog(t *testing.T) {
+	_, err := spec.Parse(strings.NewReplacer("events:", "events:\n  sale: {fields: {item: string}, replaces: true}",
+		"more: {count: catalog}", "sale_delisted: {last: sale.delisted}").Replace(catalogApp))
+	if err != nil {
+		t.Error(err)
+	}
+}
+
+func TestRankingRequiresAWholeRecord(t *testing.T) {
+	const has = "has(item.catalog_delisted)"
+	for where, want := range map[string]string{
+		"":                                    has,
+		", where: item.stock > 0 || true":     has + " && (item.stock > 0 || true)",
+		", where: " + has + " || item == 'a'": has + ` || item == "a"`,
+	} {
+		s, err := spec.Parse(`{app: a, edition: 2, rank: {home: {each: item, from: request` + where + `}},
   events: {catalog: {fields: {item: string, stock: int, price: int}, replaces: true}, home: {fields: {id: string}}},
   entities: {item: {key: item, features: {stock: {last: catalog.stock},
-    catalog_delisted: {last: catalog.delisted, where: has(price)}}}}}`, nil)
-		if err != nil || strings.Contains(fmt.Sprint(warnings), "add has(item.catalog_delisted)") != want {
-			t.Errorf("%s: got %v, %v", where, warnings, err)
+    catalog_delisted: {last: catalog.delisted, where: has(price)}}}}}`)
+		if err != nil || s.Rank[0].Where != want {
+			t.Errorf("%s: got %v, %v", where, s.GetRank(), err)
 		}
 	}
 }
