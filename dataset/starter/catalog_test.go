@@ -3,6 +3,8 @@ package starter
 import (
 	"strings"
 	"testing"
+
+	"github.com/granary-dev/granary/dataset"
 )
 
 func TestCatalogColumnsShapeTheRanking(t *testing.T) {
@@ -64,4 +66,29 @@ func TestUpdatesCanEndASale(t *testing.T) {
 	wantText(t, recommend(t, views, "id,price,sale_price,stock,category\na,5,4,1,hats\nb,6,,1,hats\n"),
 		`sale_price: {last: catalog.sale_price, where: "has(sale_price) || has(price) || !partial"}`,
 		`price: {last: catalog.price, where: "has(price) || !partial"}`)
+}
+
+func TestGeneratedAppImportsTheCurrentPrice(t *testing.T) {
+	for _, catalog := range []string{
+		"id,link,availability,price,sale_price\na,x,in_stock,9 EUR,5 EUR\n",
+		"ID,Type,Published,In stock?,Regular price,Sale price\na,simple,1,1,9,5\n",
+	} {
+		r := NewRecommender(Choices{})
+		file := "time,user,product\n" + visits("u", 2, "ab", 1)
+		views, err := r.Read(t.Context(), strings.NewReader(file), dataset.Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		views.Close()
+		rows, err := r.ReadCatalog(t.Context(), strings.NewReader(catalog), dataset.Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for e, err := range rows.All() {
+			if err != nil || !strings.Contains(e.JSON, `"price":5`) || r.Catalog.Map["price"] != "" {
+				t.Errorf("got %s, %v with the columns %v", e.JSON, err, r.Catalog.Map)
+			}
+		}
+		rows.Close()
+	}
 }

@@ -46,6 +46,10 @@ func (r *Recommender) examineFeed(ctx context.Context, in io.ReaderAt, t *tabula
 			}
 		}
 	}
+	i := slices.IndexFunc(d.columns, func(c *column) bool { return c.title == "price" })
+	if current := t.Named(tabular.FeedPrice); current != nil && i >= 0 {
+		d.columns[i].Column = current
+	}
 	return t, nil
 }
 
