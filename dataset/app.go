@@ -53,6 +53,8 @@ type AppSchema struct {
 	Required []string
 	// Source keeps the derived ids of one data set apart from those of another.
 	Source string
+	// Live says that the events will not be sent as history.
+	Live bool
 
 	// declared converts and checks events, and routed finds their owners, as on the node.
 	declared, routed *plan.Event
@@ -279,6 +281,9 @@ func (a *appParser) parse(r *tabular.Row, p *parsed) bool {
 		return false
 	}
 	row, fault := a.declared.Check(text, time.Now())
+	if fault == nil && a.Live {
+		fault = a.declared.CheckLive(row)
+	}
 	if fault != nil {
 		if f := spec.Find(a.fields, fault.Field); f != nil {
 			r.FailCell(f.column, fault.Reason)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/grains/app/kinds/registrykind"
+	"github.com/granary-dev/granary/grains/app/limits"
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/grains/app/warning"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -29,6 +30,9 @@ func (r *Registry) review(ctx context.Context, a *App, f *File, e *pb.Apply) (*a
 	}
 	if mistakes := warning.Mistakes(next); len(mistakes) > 0 && f.Restores == 0 {
 		return nil, answer.Invalid(InvalidApp, "source", "%s", mistakes[0])
+	}
+	if flaw := limits.Check(next); flaw != nil && f.Restores == 0 {
+		return nil, answer.Invalid(InvalidApp, "source", "%v", flaw)
 	}
 	if err := r.checkPins(ctx, a.State.Active, resolved.Version); err != nil {
 		return nil, err

@@ -147,7 +147,7 @@ func (r *appImport) run(ctx context.Context) (err error) {
 // useApp selects the event and the labels of each file.
 func (r *appImport) useApp(app *appv1.App) error {
 	for _, f := range r.files {
-		f.Schema.Source = r.options.Source
+		f.Schema.Source, f.Schema.Live = r.options.Source, !r.options.History
 		err := f.Schema.Use(app, f.event)
 		if err == nil {
 			err = f.checkDelays(app)

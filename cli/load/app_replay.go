@@ -105,6 +105,7 @@ func splitFrom(s *appv1.Spec, from string) (event, path string, _ error) {
 func readRows(ctx context.Context, a *cli.App, app *appv1.App, event, path string, file datafile.AppFlags,
 	input *datafile.Flags,
 ) (rows []appload.Row, _ error) {
+	file.Schema.Live = true
 	err := file.Schema.Use(&appv1.App{Active: app.Active, Owners: app.Owners}, event)
 	if err != nil {
 		return nil, cli.Fail("pass --from EVENT=FILE", "%s: --from: %w", loadApp, err)

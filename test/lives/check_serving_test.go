@@ -5,10 +5,13 @@ import (
 	"iter"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	model "github.com/granary-dev/granary/test/lives"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 )
 
 // readings has the values of a row by name.
@@ -66,6 +69,20 @@ func (r *run) checkPreview(p model.Event) {
 	res := must(r.apps().PreviewEvent(r.ctx, &appv1.PreviewEventRequest{App: "a", Event: "pay", Json: p.JSON()}))
 	a := r.version(res.Version)
 	r.checkDecision("preview", a, p, model.Live, decisionOf(a, res.Decision.Outcome, readingsOf(res.Features, res.Row)))
+	if a.Stops {
+		r.checkRefused(p, `"Cents":`)
+	}
+	if a.Stops && a.Budget > 0 {
+		r.checkRefused(p, `"cents":-`)
+	}
+}
+
+// checkRefused sends a payment whose amount starts differently, which a stopping rule must not let through.
+func (r *run) checkRefused(p model.Event, start string) {
+	req := newRequest(p)
+	req.Events[0] = strings.Replace(req.Events[0], `"cents":`, start, 1)
+	_, err := r.apps().SendEvents(r.ctx, req)
+	r.compare("refusal", "the code for "+start, status.Code(err), model.Exactly(codes.InvalidArgument))
 }
 
 func (r *run) checkReads(past time.Duration) {

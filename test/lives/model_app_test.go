@@ -19,7 +19,7 @@ type Feature struct {
 	// Above selects the payments of more cents.
 	Above               int
 	Unless, Outcome, As string
-	// Ahead is a duration, or "" for that of the edition.
+	// Ahead is a duration, or "" for the default.
 	Ahead   string
 	Session time.Duration
 	// Since is a type of event, of which SinceAbove selects as Above does.
@@ -181,6 +181,9 @@ func (a *App) Define(f Feature) Definition {
 	d := Definition{Feature: f, roles: a.Roles && f.Entity == "card", rekeyed: a.Rekeyed[f.Entity]}
 	if !d.roles {
 		d.As = ""
+	}
+	if f.Entity == "shop" && a.ShopsExpire {
+		d.Over = min(d.Over, ShopTTL) // no window may outlast its key
 	}
 	d.label = a.label(f.Unless)
 	if f.ofLabel() {

@@ -31,7 +31,7 @@ func (m *Model) value(d Definition, key int, v view) any {
 		born, deleted = m.betweenPauses(key, v, born, deleted)
 	}
 	if v.ahead > 0 {
-		v.ahead = d.ahead()
+		v.ahead = m.newest.aheadOf(d.Feature)
 	}
 	eventsOf := func(d Definition) []*Record {
 		return m.Select(func(r *Record) bool {
@@ -121,15 +121,11 @@ func (v *view) counts(d Definition, r *Record) bool {
 
 // input returns what a feature takes from an event, unless its label leaves it out.
 func (m *Model) input(d Definition, r *Record, v view) (_ any, ok bool) {
-	until := v.at
-	if d.Unless != "" || d.Aggregate == "sum" {
-		until += v.ahead
-	}
 	// Only the news that leaves an event out still reaches it after its erasure.
 	verdictOf := func(l label, leavesOut bool) verdict {
 		return m.verdict(l, r, func(n *Record) bool {
 			reaches := r.Erased == 0 || n.Arrived < r.Erased || leavesOut
-			return reaches && n.At <= until && v.sees(n)
+			return reaches && n.At <= v.at+v.ahead && v.sees(n)
 		})
 	}
 	label := verdictOf(d.label, d.Unless != "" && !d.ofLabel())

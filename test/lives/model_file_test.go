@@ -5,8 +5,9 @@ import (
 	"strings"
 )
 
-const sharedFields = "card: string, alt_card: string, recipient: string, alt_recipient: string, device: string, " +
-	"alt_device: string, shop: string, town: string"
+// sharedFields lets a guest pay without a card, although the budget reads it.
+const sharedFields = "card: {type: string, required: false}, alt_card: {type: string, required: false}, " +
+	"recipient: string, alt_recipient: string, device: string, alt_device: string, shop: string, town: string"
 
 type file struct{ strings.Builder }
 
@@ -16,7 +17,6 @@ func (f *file) line(format string, args ...any) { fmt.Fprintf(f, format+"\n", ar
 func (a *App) File(rules ...string) string {
 	f := &file{}
 	f.line("app: a")
-	f.line("edition: 2")
 	if a.HasList() {
 		f.line("lists: {taxes: {type: string, columns: {factor: int}}}")
 	}

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// lookAhead is how far past its own time a live decision counts events.
+// lookAhead is how far past its own time a live decision counts events in a feature that no rule reads.
 const lookAhead = 5 * time.Minute
 
 func (r Route) ahead() time.Duration {
@@ -140,6 +140,6 @@ func (m *Model) Backtest(a *App, p *Record, outcomes map[string]string) Allowed 
 // Influences reports whether the outcome of one payment can change the decision on another.
 func (a *App) Influences(earlier, p *Record) bool {
 	spent := a.Define(a.Spent())
-	inWindow := earlier.At > p.At-spent.Over && earlier.At <= p.At+spent.ahead()
+	inWindow := earlier.At > p.At-spent.Over && earlier.At <= p.At+a.aheadOf(spent.Feature)
 	return a.Budget > 0 && earlier != p && inWindow && spent.selects(earlier, p.Keys["card"])
 }

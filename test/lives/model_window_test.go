@@ -22,13 +22,16 @@ func (f Feature) bounds() (text string) {
 	return text
 }
 
-// ahead returns how far a live decision looks past its own time.
-func (f Feature) ahead() time.Duration {
+// aheadOf returns how far a live decision looks past its own time. The budget's sum does so by its whole window.
+func (a *App) aheadOf(f Feature) time.Duration {
 	ahead, err := time.ParseDuration(f.Ahead)
-	if err != nil {
-		return lookAhead
+	switch {
+	case err == nil:
+		return ahead
+	case a.Budget > 0 && f == a.Define(a.Spent()).Feature:
+		return f.Over
 	}
-	return ahead
+	return lookAhead
 }
 
 // state returns the definition without what needs no backfill.

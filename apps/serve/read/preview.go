@@ -25,6 +25,9 @@ func (s *Service) Preview(ctx context.Context, req *appv1.PreviewEventRequest) (
 			return 0, registry.Unknown(answer.UnknownEvent, "event", req.Event, spec.Names(a.Active.Events))
 		}
 		fields, fault := event.Check(req.Json, s.Apps.Now())
+		if fault == nil {
+			fault = event.CheckLive(fields)
+		}
 		if fault != nil {
 			return 0, registry.ErrInvalidEvent("json", fault)
 		}

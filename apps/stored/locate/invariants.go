@@ -6,8 +6,6 @@ import (
 	"maps"
 	"slices"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/granary-dev/granary/apps/registry"
 	"github.com/granary-dev/granary/grains/app"
 	"github.com/granary-dev/granary/grains/app/plan"
@@ -179,8 +177,7 @@ func storageRulesOf(file *appv1.Spec, event *appv1.EventSpec, ownership *appv1.O
 // fieldDefinitions returns a text that is equal for fields that read the same values from any JSON.
 func fieldDefinitions(file *appv1.Spec, event *appv1.EventSpec, fields ...*appv1.Field) string {
 	text := fmt.Append(nil, len(fields))
-	for _, f := range spec.WithInputs(event, fields...) {
-		f = proto.CloneOf(f)
+	for _, f := range spec.WithoutImplied(spec.WithInputs(event, fields...)) {
 		f.Required = false
 		text = fmt.Appendf(text, " {%v}", f)
 		if f.Type == appv1.Type_TYPE_STRING || f.Type == appv1.Type_TYPE_LIST { // edition 2 trims texts

@@ -203,6 +203,8 @@ func (b *Batch) check(json string) (declared, routed plan.Row, fault *plan.Field
 	declared, fault = b.declared.Check(json, b.service.Apps.Now())
 	if fault != nil {
 		fault = b.redactFault(json, fault)
+	} else if !b.header.History {
+		fault = b.declared.CheckLive(declared)
 	}
 	routed = declared
 	if fault == nil && b.routed != b.declared {

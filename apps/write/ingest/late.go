@@ -134,7 +134,7 @@ func (r *lateReplay) attach(ctx context.Context, e lateEvent) {
 		if eval.IsLate(at, r.heads[key].Newest, t.Queries) {
 			p.Values = r.features(ctx, t, key, at)
 		}
-		if p.Values != nil && r.attempts != nil && (t.Ahead() > 0 || t.Contested != nil) {
+		if p.Values != nil && r.attempts != nil && t.HasLimit() {
 			p.Seq = r.heads[key].Seq
 		}
 		all, replayed = append(all, p), replayed || p.Values != nil
@@ -154,7 +154,7 @@ func (r *lateReplay) addSamples(e lateEvent) {
 		if key := t.GrainKey(e.row); key != "" {
 			var samples aggregate.Builder
 			fact := plan.Fact{}
-			if t.Ahead() > 0 { // a limit counts it as approved
+			if t.HasGuard() { // a limit counts it as approved
 				fact.Decision = &appv1.Decision{Outcome: spec.Approve}
 			}
 			t.Sample(&samples, e.row, fact, e.Time/1000, 0)

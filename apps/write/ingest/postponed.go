@@ -43,15 +43,15 @@ func (b *Batch) mayBePostponed() bool {
 		return false
 	}
 	isOld := func(e actors.Event) bool { return e.Time != 0 && b.started-e.Time/1000 > plan.MaxAhead.Microseconds() }
-	hasLimit := func(t *plan.Target) bool { return t.Ahead() > 0 }
-	mayReplayLimit := slices.ContainsFunc(b.events, isOld) && slices.ContainsFunc(b.routed.Targets, hasLimit)
+	mayReplayLimit := slices.ContainsFunc(b.events, isOld) &&
+		slices.ContainsFunc(b.routed.Targets, (*plan.Target).HasGuard)
 	return mayReplayLimit || b.routed.MayBeContested()
 }
 
 // replaysLimit reports whether a key whose latest event time is newest may have dropped the window of a limit.
 func replaysLimit(t *plan.Target, at, newest int64) bool {
-	for i, f := range t.Features {
-		if f.GetAheadMicros() > 0 && eval.IsLate(at, newest, t.Queries[i:i+1]) {
+	for i := range t.Features {
+		if t.Guards(i) && eval.IsLate(at, newest, t.Queries[i:i+1]) {
 			return true
 		}
 	}

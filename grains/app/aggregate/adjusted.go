@@ -105,7 +105,7 @@ func (w *window) adjustedValue() any {
 // tileTotal also returns the largest magnitude in a tile that has subtracted a value.
 func (w *window) tileTotal(shape *pb.Shape) (total netTotal, largest float64) {
 	for _, t := range w.tiles {
-		if t.Marks.GetTimed() > w.at+w.query.Ahead || t.Marks.GetUntimed() > w.arrived {
+		if t.Marks.GetTimed() > w.horizon() || t.Marks.GetUntimed() > w.arrived {
 			w.precision = max(w.precision, Incomplete)
 		}
 		if t.Marks != nil {
@@ -124,7 +124,7 @@ func (w *window) addRemaining(total *netTotal, shape *pb.Shape) {
 	weights := map[event]int64{}
 	for i := w.from; i < w.to; i++ {
 		s := sampleAt(w.series, i)
-		if mark := s.mark(); mark != 0 && known(mark, w.at+w.query.Ahead, w.arrived) {
+		if mark := s.mark(); mark != 0 && known(mark, w.horizon(), w.arrived) {
 			weights[event{s.Time, s.Value}] += weightOf(mark)
 		}
 	}

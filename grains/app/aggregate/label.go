@@ -39,6 +39,9 @@ func known(mark, at, arrived int64) bool {
 	return mark>>markBits <= at
 }
 
+// horizon returns the latest time of a label that the read counts.
+func (w *window) horizon() int64 { return w.at + w.query.Ahead }
+
 // marksOf summarizes one sample. It returns nil for an event that counts at all times.
 func marksOf(s Sample) *pb.Marks {
 	mark := cmp.Or(s.Value, s.mark())
@@ -72,7 +75,7 @@ func eventsIn(t *pb.Tile) int64 {
 // eventsOf returns what a sample with the value 0 adds to the events. A stopped one counts from its first label on.
 func (w *window) eventsOf(index int) int64 {
 	mark := sampleAt(w.series, index).mark()
-	if !known(mark, w.at, w.arrived) {
+	if !known(mark, w.horizon(), w.arrived) {
 		return 0
 	}
 	return weightOf(mark)
@@ -128,7 +131,7 @@ func (w *window) labelled() labelled {
 	for _, t := range w.tiles {
 		m := t.Marks
 		positives := int64(m.GetSet() - m.GetWithdrawn())
-		if m.GetTimed() > w.at || m.GetUntimed() > w.arrived { // no label may count too early
+		if m.GetTimed() > w.horizon() || m.GetUntimed() > w.arrived { // no label may count too early
 			w.precision, positives = Incomplete, 0
 		} else if m.GetSet()+m.GetWithdrawn() > 0 && !w.exactFrom(m) {
 			w.precision = max(w.precision, Approximate)
@@ -142,7 +145,7 @@ func (w *window) labelled() labelled {
 		switch value := w.series.Values[i]; {
 		case value == 0:
 			events += w.eventsOf(i)
-		case known(value, w.at, w.arrived):
+		case known(value, w.horizon(), w.arrived):
 			positives, reported = positives+1-2*(value&withdraws), max(reported, value>>markBits)
 		}
 		if i+1 == w.to || times[i+1] != times[i] {

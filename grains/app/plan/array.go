@@ -38,7 +38,7 @@ func (r *reader) element(f *appv1.Field, value gjson.Result) (any, *FieldError) 
 		if row[i] != nil {
 			object[member.Name] = row[i]
 		} else if member.Required && r.mode != lenient {
-			fault = cmp.Or(fault, fieldError(member.Name, "is required, but has no value"))
+			fault = cmp.Or(fault, absent(member))
 		}
 	}
 	return object, fault

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"encoding/json"
 	"slices"
 	"strings"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/granary-dev/granary/grains/app/spec"
 	"github.com/granary-dev/granary/internal/excerpt"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
 // Limits of an event.
@@ -149,13 +151,53 @@ func (e *Event) checkPresence(object gjson.Result, row Row) *FieldError {
 			"each field its path with from", e.Name, excerpt.Of(strings.Join(paths, ", ")))
 	}
 	for i, f := range e.Fields {
-		if f.Required && row[i] == nil && len(f.From) > 0 {
-			return fieldError(f.Name, "is required, but %s has no value", strings.Join(f.From, " or "))
-		} else if f.Required && row[i] == nil {
-			return fieldError(f.Name, "is required, but has no value")
+		if f.Required && row[i] == nil {
+			return absent(f)
 		}
 	}
 	return nil
+}
+
+// absent is the fault of a required field without a value.
+func absent(f *appv1.Field) *FieldError {
+	lack := strings.TrimSpace(strings.Join(f.From, " or ") + " has no value")
+	if f.RequiredBy == "" {
+		return fieldError(f.Name, "is required, but %s", lack)
+	}
+	return fieldError(f.Name, "is required because the rule %s reads it, but %s; check the member's name, or declare "+
+		"the field with required: false", f.RequiredBy, lack)
+}
+
+// CheckLive refuses a checked event that is not history, if a negative amount of it would free a limit.
+func (e *Event) CheckLive(row Row) *FieldError {
+	for i, f := range e.Fields {
+		if f.SummedBy == "" && f.Members == nil {
+			continue
+		}
+		if fault := checkSign(f, row[i]); fault != nil {
+			return fault
+		}
+	}
+	return nil
+}
+
+func checkSign(f *appv1.Field, value any) (fault *FieldError) {
+	switch v := value.(type) {
+	case []any:
+		for _, element := range v {
+			fault = cmp.Or(fault, checkSign(f, element))
+		}
+	case map[string]any:
+		for _, member := range f.Members {
+			fault = cmp.Or(fault, checkSign(member, v[member.Name]))
+		}
+	default:
+		if f.SummedBy != "" && InputOf(v, nil) < 0 {
+			fault = fieldError(f.Name, "is negative, which would lower the sum that the rule %s reads; send a refund as a "+
+				"label, past events as history, or declare the field with signed: true", f.SummedBy)
+		}
+	}
+	return fault
 }
 
 func (e *Event) isEmpty(row Row) bool {

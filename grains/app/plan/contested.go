@@ -53,12 +53,10 @@ func (d *Decider) findContested() {
 }
 
 // IsLimit reports whether the feature with an index must count concurrent events, as that of a limit does.
-func (t *Target) IsLimit(i int) bool {
-	return t.Features[i].GetAheadMicros() > 0 || slices.Contains(t.Contested, i)
-}
+func (t *Target) IsLimit(i int) bool { return t.Guards(i) || slices.Contains(t.Contested, i) }
 
 // HasLimit reports whether [Target.IsLimit] is true of any feature.
-func (t *Target) HasLimit() bool { return t.Ahead() > 0 || t.Contested != nil }
+func (t *Target) HasLimit() bool { return t.HasGuard() || t.Contested != nil }
 
 // MayBeContested reports whether a decision can depend on a concurrent one of another owner.
 func (e *Event) MayBeContested() bool {

@@ -65,9 +65,6 @@ func items(s *appv1.Spec) (all []*appv1.Change) {
 		}
 		return spec.FormatMicros(micros)
 	}
-	if s.GetEdition() > 1 {
-		add("edition", strconv.Itoa(int(s.Edition)))
-	}
 	for _, e := range s.GetEvents() {
 		if e.Implicit || e.ShownBy != "" {
 			continue

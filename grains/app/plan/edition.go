@@ -6,12 +6,12 @@ import (
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
-// meaning is what the edition of a file selects. The parser has already rewritten its divisions.
+// meaning is what the edition of a stored spec selects. The parser has already rewritten its divisions.
 type meaning struct {
 	emptySumIsZero bool
 	// trims removes the space around a text, and makes an empty one absent.
 	trims bool
-	// ahead is how far after a decided event a stored one still counts.
+	// ahead is how far after a decided event a stored one still counts in a feature that no rule reads.
 	ahead time.Duration
 }
 
@@ -21,6 +21,3 @@ func meaningOf(s *appv1.Spec) meaning {
 	}
 	return meaning{emptySumIsZero: true, trims: true, ahead: MaxAhead}
 }
-
-// DefaultAhead returns how far a decision's windows reach beyond its time, unless their features have ahead.
-func DefaultAhead(s *appv1.Spec) time.Duration { return meaningOf(s).ahead }

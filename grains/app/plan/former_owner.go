@@ -60,7 +60,8 @@ func ownerPart(v *pb.Version, name string) *pb.Version {
 		used = append(used, spec.WithInputs(event, spec.Find(event.Fields, owners.By))...)
 	}
 	isUnused := func(f *appv1.Field) bool { return !slices.Contains(used, f) }
-	part.Events = []*appv1.EventSpec{{Name: name, Fields: slices.DeleteFunc(slices.Clone(event.Fields), isUnused)}}
+	fields := spec.WithoutImplied(slices.DeleteFunc(slices.Clone(event.Fields), isUnused))
+	part.Events = []*appv1.EventSpec{{Name: name, Fields: fields}}
 	return &pb.Version{Spec: part, Owners: []*appv1.Ownership{owners}}
 }
 

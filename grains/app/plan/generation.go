@@ -127,7 +127,7 @@ func keySpec(s *appv1.Spec, e *appv1.EntitySpec) *appv1.Spec {
 		fields := slices.DeleteFunc(slices.Clone(event.Fields), isUnused)
 		if len(fields) > 0 {
 			part.Events = append(part.Events, &appv1.EventSpec{Name: event.Name, ShownBy: event.ShownBy,
-				Parent: event.Parent, Fields: fields})
+				Parent: event.Parent, Fields: spec.WithoutImplied(fields)})
 		}
 	}
 	return part

@@ -20,7 +20,9 @@ type listName struct {
 	name, scope string
 	// targets has one element for each role. A field has none.
 	targets []*Target
-	field   int
+	// deciding is the index of the target whose role comes first among the event's owners.
+	deciding int
+	field    int
 	// format parses its keys.
 	format *Entity
 }
@@ -68,7 +70,13 @@ func (v *Version) compileListNames(e *Event) {
 
 func (e *Event) entityListName(name string, entity *Entity) *listName {
 	n := &listName{name: name, scope: listScope(entity.EntitySpec), field: -1, format: entity}
-	for _, role := range spec.Roles(e.EventSpec, entity.EntitySpec) {
+	roles := spec.Roles(e.EventSpec, entity.EntitySpec)
+	for _, owner := range slices.Backward(e.ownership.GetEntities()) {
+		if i := spec.Index(roles, owner); i >= 0 {
+			n.deciding = i
+		}
+	}
+	for _, role := range roles {
 		t := &Target{Entity: entity}
 		for _, key := range role.Key {
 			t.KeyFields = append(t.KeyFields, e.fields[key.Name])
@@ -96,6 +104,15 @@ func (n *listName) keys(row Row) (keys []string) {
 	}
 	if n.field >= 0 && row[n.field] != nil {
 		keys = append(keys, KeyText(row[n.field]))
+	}
+	return keys
+}
+
+// decidingKeys is [listName.keys] for the allow list. Trusting an account says nothing about those that pay it.
+func (n *listName) decidingKeys(row Row) []string {
+	keys := n.keys(row)
+	if len(n.targets) > 1 {
+		return keys[n.deciding : n.deciding+1]
 	}
 	return keys
 }

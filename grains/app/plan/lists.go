@@ -34,7 +34,7 @@ func (d *Decider) applyLists(out *appv1.Decision, row Row, lists *Lists) {
 		return
 	}
 	var unreadable bool
-	out.Listed, unreadable = lists.firstListed(lists.builtIn.Block, d.event, row)
+	out.Listed, unreadable = lists.firstListed(lists.builtIn.Block, d.event, row, (*listName).keys)
 	if out.Listed != "" {
 		out.Outcome, out.Rule = d.Blocked, spec.BlockList
 		return
@@ -42,7 +42,7 @@ func (d *Decider) applyLists(out *appv1.Decision, row Row, lists *Lists) {
 	if unreadable {
 		out.Failed = append(out.Failed, spec.BlockList)
 	}
-	out.Listed, unreadable = lists.firstListed(lists.builtIn.Allow, d.event, row)
+	out.Listed, unreadable = lists.firstListed(lists.builtIn.Allow, d.event, row, (*listName).decidingKeys)
 	if unreadable {
 		out.Failed = append(out.Failed, spec.AllowList)
 	}
@@ -66,13 +66,14 @@ func (d *Decider) repeatLists(out, earlier *appv1.Decision) {
 
 // firstListed returns the first entity or field whose key is on a built-in list. If there is none, it reports
 // whether a key should have been an address, and was not.
-func (l *Lists) firstListed(list table.Table, e *Event, row Row) (_ string, unreadable bool) {
+func (l *Lists) firstListed(list table.Table, e *Event, row Row, keysOf func(*listName, Row) []string,
+) (_ string, unreadable bool) {
 	for _, scope := range list.List.GetScopes() {
 		n := e.listNameOf(scope)
 		if n == nil {
 			continue
 		}
-		keys, composite := n.keys(row), len(n.format.Key) > 1
+		keys, composite := keysOf(n, row), len(n.format.Key) > 1
 		for _, key := range keys {
 			match, found := list.FindIn(scope, key, !composite) // an address and a port would look like a range
 			if !found {
@@ -80,7 +81,7 @@ func (l *Lists) firstListed(list table.Table, e *Event, row Row) (_ string, unre
 				continue
 			}
 			_, entry, _ := strings.Cut(table.FormatKey(match.Key), "/")
-			if entry != key || len(keys) > 1 { // the name does not show which range or role it was
+			if entry != key || len(n.targets) > 1 { // the name does not show which range or role it was
 				l.record(&appv1.ListLookup{List: list.List.Spec.Name, Key: key, Entry: entry})
 			}
 			return n.name, false

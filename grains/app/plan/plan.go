@@ -72,6 +72,8 @@ type Entity struct {
 	Queries []*pb.Query
 	// liveQueries are those of a decision on an event that is not history.
 	liveQueries []*pb.Query
+	// guarded has the indexes of the features of limits. See [Entity.Guards].
+	guarded []int
 	// encoded and liveEncoded are for [Entity.EncodedQueriesFor].
 	encoded, liveEncoded []byte
 	// others compute the keys of its other generations.
@@ -263,6 +265,7 @@ func Compile(version *pb.Version) (*Version, error) {
 		}
 		v.Events = append(v.Events, event)
 	}
+	v.compileLookAheads(features)
 	v.linkChildren()
 	v.assignQueues()
 	v.findItemFields()

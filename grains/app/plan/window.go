@@ -74,13 +74,10 @@ func (v *Version) compileQueries(e *Entity) {
 			q.SkippedBefore = max(q.SkippedBefore, resets.SkippedBefore)
 		}
 		live := proto.CloneOf(q)
-		live.Ahead = meaning.ahead.Microseconds()
-		if f.AheadMicros != nil {
-			live.Ahead = *f.AheadMicros
-		}
+		live.Ahead = v.aheadOf(f, unread)
 		e.Queries, e.liveQueries = append(e.Queries, q), append(e.liveQueries, live)
 	}
-	e.encoded, e.liveEncoded = encodeQueries(e.Queries), encodeQueries(e.liveQueries)
+	e.encoded = encodeQueries(e.Queries)
 }
 
 // SeriesOf returns the ids of the series that a query reads.
@@ -89,14 +86,6 @@ func SeriesOf(q *pb.Query) []uint32 {
 		return []uint32{q.Series}
 	}
 	return []uint32{q.Series, q.SinceSeries}
-}
-
-// Ahead returns the longest ahead that the entity's features declare, or 0.
-func (e *Entity) Ahead() (micros int64) {
-	for _, f := range e.Features {
-		micros = max(micros, f.GetAheadMicros())
-	}
-	return micros
 }
 
 // hasWindow reports whether events can leave a feature.

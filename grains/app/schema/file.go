@@ -11,8 +11,7 @@ func file() node {
 	return object(keys{
 		"app": reference().with("pattern", `^[a-z][a-z0-9_-]{0,63}$`).
 			doc("The app's name: up to 64 of a-z, 0-9, '-' and '_', starting with a letter."),
-		"edition": integer(1, spec.LatestEdition).with("examples", []int{spec.LatestEdition}).
-			doc("The version of the file's semantics. New files should use the latest. The default is 1."),
+		"edition":  integer(2, 2).doc("It has no effect, and may be left out."),
 		"events":   named(anyEvent(), spec.MaxEvents).nonEmpty().doc("The types of events that the app receives."),
 		"entities": named(entity(), spec.MaxEntities).nonEmpty().doc("The things that have features, such as cards."),
 		"lists":    named(list(), spec.MaxLists).doc("Lists and lookup tables, which expressions read as lists.NAME."),
@@ -56,6 +55,7 @@ func line() node {
 		"type":     scalarType().doc("The type of the value."),
 		"value":    text().doc("A CEL expression that computes the field from the line's other fields."),
 		"required": flag().doc("Refuses an event that has a line without this value."),
+		"signed":   signed(),
 	}, "type", "value")
 	return object(keys{
 		"each":   text().doc("Makes one event of this type for each element of a list, such as order.items."),
@@ -120,8 +120,13 @@ func fieldKeys(types node) keys {
 	return keys{
 		"type":     types.doc("The type of the value. A field may also be a list, such as [string] or [{sku: string}]."),
 		"from":     oneOrMore(text()).doc("A path into the JSON, such as items.0.sku, or several to try in order."),
-		"required": flag().doc("Refuses an event without this value."),
+		"required": flag().doc("Refuses an event without this value. The default is true if a stopping rule reads it."),
+		"signed":   signed(),
 	}
+}
+
+func signed() node {
+	return flag().doc("Accepts a negative value although a stopping rule reads its sum.")
 }
 
 func field() node {
@@ -176,7 +181,7 @@ func feature() node {
 			doc("The window. A list makes one feature for each, named like tries_10m. The default is all time."),
 		"since":   eventFilter().doc("Starts the window after the key's last event of this type."),
 		"session": duration().doc("Starts the window after the last gap of this length between the counted events."),
-		"ahead":   duration().doc("How far a live decision looks past its time: the window for a limit, 0s for a sequence."),
+		"ahead":   duration().doc("Overrides how far a live decision counts the events after its own time."),
 		"where":   text().doc("A CEL condition on the event's fields. Only matching events count."),
 		"q":       number(0, 1).doc("The rank of a quantile, such as 0.95."),
 		"n":       integer(1, spec.MaxLast).doc("The length of the list that top, last or together returns."),

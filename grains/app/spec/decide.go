@@ -50,10 +50,6 @@ func (p *parser) decision(def pair) []*yaml.Node {
 	if event.ShownBy != "" || Index(p.spec.Rank, event.Name) >= 0 {
 		p.fail(def.key, "%s is ranked, so it cannot be decided; filter its items with where", event.Name)
 	}
-	hasKey := func(entity *appv1.EntitySpec) bool { return Reaches(event, entity) }
-	if event.Time != "" && slices.ContainsFunc(p.spec.Entities, hasKey) {
-		p.warnOfEdition(placeOf(def.key, editionTime))
-	}
 	owner := event.Owner
 	if p.owner(event, o["entity"]); owner != "" && owner != event.Owner {
 		p.fail(o["entity"], "the entity that stores an event also decides on it, but the owner of %s is %s",
@@ -171,8 +167,9 @@ func (p *parser) rules(d *appv1.DecideSpec, nodes []*yaml.Node) {
 		}
 	}
 	if len(p.problems) == 0 {
-		p.checkNewKeys(Find(p.spec.Events, d.Name), conditions)
 		p.stops(d, p.decideOptions[d.Name])
+		p.checkNewKeys(d, conditions)
+		p.implyDemands(d, conditions)
 		p.checkHoldout(d, conditions)
 		p.checkOutcomes(d, thens)
 		p.checkReach(d, conditions)

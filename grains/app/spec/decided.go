@@ -92,7 +92,7 @@ func (p *parser) typedVariables(event *appv1.EventSpec) []rule.Variable {
 		if tokens > maxTokens { // derive reports it
 			break
 		}
-		e, fault := rule.Review(d.value.Value, slices.Concat(variables, ListVariables(p.spec)), p.hasRealQuotients())
+		e, fault := rule.Review(d.value.Value, slices.Concat(variables, ListVariables(p.spec)), true)
 		if fault == nil && TypeOf(e.Expression) != 0 {
 			variables = append(variables, rule.Variable{Name: d.key.Value, Type: e.Type})
 		}
@@ -144,6 +144,6 @@ func (p *parser) checkScore(filter decisionFilter) {
 
 // isScoreFeature takes the name of a variable.
 func (p *parser) isScoreFeature(variable string) bool {
-	role, name, _ := strings.Cut(variable, ".")
-	return Find(EntityOf(p.spec, role).GetFeatures(), name).GetScore()
+	_, f := featureNamed(p.spec, variable)
+	return f.GetScore()
 }

@@ -22,11 +22,9 @@ type expression struct {
 	node *yaml.Node
 }
 
-func (p *parser) hasRealQuotients() bool { return p.spec.Edition >= 2 }
-
 // review compiles the text of a node for one type of event.
 func (p *parser) review(n *yaml.Node, variables []rule.Variable) (*rule.Reviewed, *rule.Fault) {
-	e, fault := rule.Review(n.Value, variables, p.hasRealQuotients())
+	e, fault := rule.Review(n.Value, variables, true)
 	if fault != nil {
 		return nil, fault
 	}
@@ -40,17 +38,10 @@ func (p *parser) review(n *yaml.Node, variables []rule.Variable) (*rule.Reviewed
 	for _, warning := range e.Warnings {
 		p.warnings = append(p.warnings, p.locate(n, warning))
 	}
-	for _, d := range e.Divisions {
-		p.warnOfEdition(p.locate(n, &rule.Fault{Line: d.Line, Column: d.Column, Message: editionDivision}))
-	}
 	return e, nil
 }
 
-// canonical returns an expression as it is stored, where its meaning no longer depends on the edition.
 func (p *parser) canonical(text string, divisions []rule.Division) string {
-	if !p.hasRealQuotients() {
-		divisions = nil
-	}
 	return rule.Canonical(text, divisions...)
 }
 
@@ -72,7 +63,7 @@ func (p *parser) condition(n *yaml.Node, what string, variables []rule.Variable)
 	} else if !e.Type.IsExactType(cel.BoolType) {
 		p.fail(n, "%s has the type %s; write a condition, such as a comparison", what, e.Type)
 	}
-	return p.canonical(text, e.Divisions), e
+	return rule.Canonical(text, e.Divisions...), e
 }
 
 // derive gives each value to the events that have all its names.
@@ -112,7 +103,7 @@ func (p *parser) derive(pairs []pair) {
 			p.add(p.locate(d.value, furthest))
 			return
 		}
-		derived.Expression = p.canonical(text, divisions)
+		derived.Expression = rule.Canonical(text, divisions...)
 		p.spec.Derived, taken = append(p.spec.Derived, derived), append(taken, derived.Name)
 	}
 	for _, event := range p.declaredEvents() {

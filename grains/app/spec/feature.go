@@ -107,9 +107,6 @@ func (p *parser) feature(entity *appv1.EntitySpec, def pair) []*appv1.EventSpec 
 	if !PairsList(f) {
 		f.Role = p.featureRole(entity, event, o["as"], def.key)
 	}
-	if f.Aggregate == appv1.Aggregate_AGGREGATE_SUM {
-		p.warnOfEdition(placeOf(def.key, editionSum))
-	}
 	if n := o["where"]; n != nil {
 		f.Where, _ = p.condition(n, "where", FieldVariables(event))
 	}

@@ -30,6 +30,9 @@ var typeSynonyms = map[string]string{
 	"number": "double", "decimal": "double", "boolean": "bool", "timestamp": "time", "datetime": "time", "date": "time",
 }
 
+// fieldOptions exempt a field from what stopping rules imply.
+type fieldOptions struct{ optional, signed bool }
+
 // declareField reads NAME: TYPE, or NAME: {type: TYPE, ...} with some keys. It leaves the type and the value to the
 // caller.
 func (p *parser) declareField(def pair, earlier []*appv1.Field, keys ...string) (*appv1.Field, map[string]*yaml.Node) {
@@ -46,6 +49,7 @@ func (p *parser) declareField(def pair, earlier []*appv1.Field, keys ...string) 
 		p.fail(o["from"], "a field has either from or value; read the member into a field of its own")
 	}
 	f.Required = p.flag(o["required"], "required")
+	p.fieldOptions[f] = fieldOptions{optional: o["required"] != nil && !f.Required, signed: p.flag(o["signed"], "signed")}
 	for _, n := range p.list(o["from"], "from", MaxPaths) {
 		f.From = append(f.From, p.path(n, f.From))
 	}
@@ -74,7 +78,7 @@ func (p *parser) typeOfField(f *appv1.Field, o map[string]*yaml.Node) {
 		p.fail(n, "the objects have no members; add some, as in [{sku: string, cents: int}]")
 	default:
 		for _, def := range p.pairs(n.Content[0], "an object", MaxMembers) {
-			member, o := p.declareField(def, f.Members, "type", "from", "required")
+			member, o := p.declareField(def, f.Members, "type", "from", "required", "signed")
 			member.Type = p.fieldType(o["type"])
 			f.Members = append(f.Members, member)
 		}
@@ -110,9 +114,6 @@ func (p *parser) fieldType(n *yaml.Node) appv1.Type {
 		p.fail(n, "unknown type %q; did you mean %q?", name, synonym)
 	} else if !slices.Contains(typeNames, name) {
 		p.fail(n, "%s", spelling.Unknown("type", name, typeNames))
-	}
-	if name == TypeName(typeString) {
-		p.warnOfEdition(placeOf(n, editionText))
 	}
 	return appv1.Type(slices.Index(typeNames, name) + 1)
 }

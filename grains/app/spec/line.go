@@ -129,7 +129,7 @@ func (p *parser) checkLineNames(n *yaml.Node, event *appv1.EventSpec) {
 func (p *parser) computedLineFields(event *appv1.EventSpec, n *yaml.Node) {
 	values := make([]*yaml.Node, len(event.Fields))
 	for _, def := range p.pairs(n, "fields", MaxFields) {
-		f, o := p.declareField(def, event.Fields, "type", "required", "value")
+		f, o := p.declareField(def, event.Fields, "type", "required", "signed", "value")
 		p.typeOfField(f, o)
 		if o["value"] == nil {
 			p.fail(def.key, "a line declares only computed fields; give %s a value, or declare it in %s",

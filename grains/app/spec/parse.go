@@ -3,6 +3,7 @@ package spec
 import (
 	"cmp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -33,9 +34,10 @@ func CheckWith(source string, files Files, scripts Scripts) (_ *appv1.Spec, warn
 	if problem != nil {
 		return nil, nil, Problems{*problem}.withInvisible(source)
 	}
-	p := &parser{reader: reader{lines: strings.Split(source, "\n")}, spec: &appv1.Spec{Defaults: CurrentDefaults},
-		files: files, scripts: scripts, variables: map[string][]rule.Variable{}, derived: map[string][]expression{},
-		decideOptions: map[string]map[string]*yaml.Node{}}
+	p := &parser{reader: reader{lines: strings.Split(source, "\n")},
+		spec: &appv1.Spec{Edition: edition, Defaults: CurrentDefaults}, files: files, scripts: scripts,
+		variables: map[string][]rule.Variable{}, derived: map[string][]expression{},
+		decideOptions: map[string]map[string]*yaml.Node{}, fieldOptions: map[*appv1.Field]fieldOptions{}}
 	p.file(root)
 	if len(p.problems) > 0 {
 		slices.SortStableFunc(p.problems, byPlace)
@@ -58,6 +60,7 @@ type parser struct {
 	derived map[string][]expression
 	// decideOptions has the keys under decide for each event.
 	decideOptions map[string]map[string]*yaml.Node
+	fieldOptions  map[*appv1.Field]fieldOptions
 	filters       []decisionFilter
 	pairings      []pairing
 	addedAmounts  []addedAmount
@@ -80,7 +83,7 @@ func (p *parser) file(root *yaml.Node) {
 		p.fail(sections["app"], "%q cannot name an app: use up to 64 of a-z, 0-9, '-' and '_', starting with a letter",
 			excerpt.Of(p.spec.App))
 	}
-	p.spec.Edition = uint32(p.number(sections["edition"], "edition", 1, LatestEdition, true))
+	p.checkEdition(sections["edition"])
 	p.endpoints(sections["endpoints"])
 	var eventOptions []map[string]*yaml.Node
 	for _, e := range p.pairs(sections["events"], "events", MaxEvents) {
@@ -145,6 +148,14 @@ func (p *parser) file(root *yaml.Node) {
 		p.aliases(p.spec.Events[i], o["alias"])
 	}
 	p.actors(sections["actors"])
+}
+
+// checkEdition accepts the line that files of release 0.8.0 have.
+func (p *parser) checkEdition(n *yaml.Node) {
+	if n != nil && p.text(n, "edition") != strconv.Itoa(edition) {
+		p.fail(n, "edition 1 is no longer supported, and there is no edition after 2; remove this line, write int(a / b) "+
+			"for a quotient that truncates, and test a count instead of has() on a sum")
+	}
 }
 
 // checkSections allows a file of actors alone.
@@ -217,7 +228,7 @@ func (p *parser) event(e pair) map[string]*yaml.Node {
 	before := len(p.problems)
 	var values []*yaml.Node
 	for _, def := range p.pairs(o["fields"], "fields", MaxFields) {
-		f, o := p.declareField(def, event.Fields, "type", "from", "required", "value")
+		f, o := p.declareField(def, event.Fields, "type", "from", "required", "signed", "value")
 		p.typeOfField(f, o)
 		event.Fields = append(event.Fields, f)
 		values = append(values, o["value"])

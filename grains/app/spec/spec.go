@@ -44,8 +44,8 @@ const (
 // CurrentDefaults is the revision of the defaults that the parser applies. A stored spec keeps its own.
 const CurrentDefaults = 1
 
-// LatestEdition is the edition that new files should name.
-const LatestEdition = 2
+// edition is that of every new file. Stored specs may have 0 or 1.
+const edition = 2
 
 type named interface{ GetName() string }
 

@@ -49,21 +49,22 @@ func (p *parser) checkShortTexts(event *appv1.EventSpec) {
 	}
 	e := t.derive()
 	if e != nil {
-		p.warn(e.node, "the value exceeds the limits of expressions even if each text has one character, so it is "+
-			"null; build smaller values")
+		p.fail(e.node, "the value exceeds the limits of expressions even if each text has one character; build smaller "+
+			"values")
 	}
 }
 
-// checkNewKeys finds the rules that fail on the first event of every key, which is where fraud often starts.
-func (p *parser) checkNewKeys(event *appv1.EventSpec, conditions []expression) {
+// checkNewKeys finds the stopping rules that fail on the first event of every key, which is where fraud often starts.
+func (p *parser) checkNewKeys(d *appv1.DecideSpec, conditions []expression) {
+	event := Find(p.spec.Events, d.Name)
 	for _, role := range allRoles(p.spec) {
 		entity := EntityOf(p.spec, role.Name)
 		if len(conditions) == 0 || Index(Roles(event, entity), role.Name) < 0 {
 			continue
 		}
 		t := p.newKeyTrial(event.Name, role.Name)
-		for _, c := range conditions {
-			if cause := t.causeOfNull(c); cause != "" {
+		for i, c := range conditions {
+			if cause := t.causeOfNull(c); cause != "" && Stops(d, d.Rules[i].Then) {
 				p.warn(c.node, "the rule fails for every new %s, because %s, and add a rule for new keys if they need one",
 					role.Name, cause)
 			}
@@ -92,7 +93,7 @@ func (p *parser) checkNewVisitors(r *appv1.RankSpec, where *yaml.Node) {
 				continue
 			}
 			if name := p.newKeyTrial(shown, role.Name).unguardedNull(terms); name != "" {
-				p.warn(where, "the list is empty for every new %s, because %s is null; write (!has(%[2]s) || ...)",
+				p.fail(where, "the list would be empty for every new %s, because %s is null; write (!has(%[2]s) || ...)",
 					role.Name, name)
 			}
 		}
@@ -120,16 +121,15 @@ func (p *parser) newKeyTrial(event, role string) *trial {
 		return v.Name == role+"."+entity.Features[0].Name
 	})
 	for i, f := range entity.Features {
-		t.values[first+i] = p.valueOfNothing(f)
+		t.values[first+i] = valueOfNothing(f)
 	}
 	t.derive()
 	return t
 }
 
-func (p *parser) valueOfNothing(f *appv1.Feature) any {
+func valueOfNothing(f *appv1.Feature) any {
 	value, _ := aggregate.Evaluate(&pb.Entity{}, &pb.Query{Aggregate: f.Aggregate, Window: f.WindowMicros, Q: f.Q, N: f.N,
-		Input: InputType(f), Labels: f.Label != "",
-		ZeroIfEmpty: p.spec.Edition >= 2 && f.Aggregate == appv1.Aggregate_AGGREGATE_SUM}, 0)
+		Input: InputType(f), Labels: f.Label != "", ZeroIfEmpty: f.Aggregate == appv1.Aggregate_AGGREGATE_SUM}, 0)
 	return value
 }
 

@@ -17,29 +17,12 @@ const (
 	maxListedLines = 8
 )
 
-// Warnings for a file without an edition. Each is a row of the table of editions in docs/reference/app-file.md.
-const (
-	editionText = "a text keeps the spaces around it, and an empty one counts as a value; add edition: 2 to trim texts"
-	editionSum  = "a sum of no events is null, so a limit on it passes a key's first event; add edition: 2 to make it 0"
-	editionTime = "a decision does not see stored events with a later time, so it can miss a burst from servers with " +
-		"skewed clocks; add edition: 2 to count those up to 5 minutes ahead"
-	editionDivision = "dividing two integers truncates, so 1 / 2 is 0; add edition: 2 for a real quotient"
-)
-
 func placeOf(n *yaml.Node, message string) Problem {
 	return Problem{max(1, n.Line), max(1, n.Column), message}
 }
 
 func (p *parser) warn(n *yaml.Node, format string, args ...any) {
 	p.warnings = append(p.warnings, placeOf(n, fmt.Sprintf(format, args...)))
-}
-
-// warnOfEdition takes a place where the editions differ.
-func (p *parser) warnOfEdition(difference Problem) {
-	if p.spec.Edition == 0 {
-		difference.Message += ", or edition: 1 to keep this"
-		p.warnings = append(p.warnings, difference)
-	}
 }
 
 // checkTTL takes the node of an entity's ttl, which may be nil.
@@ -50,9 +33,9 @@ func (p *parser) checkTTL(entity *appv1.EntitySpec, ttl *yaml.Node) {
 	byWindow := func(a, b *appv1.Feature) int { return cmp.Compare(a.WindowMicros, b.WindowMicros) }
 	longest := slices.MaxFunc(entity.Features, byWindow)
 	if entity.TtlMicros < longest.WindowMicros {
-		p.warn(ttl, "the ttl is shorter than the window of %s.%s, so a key that is idle for %s loses events that should "+
-			"still count; raise it to %s", entity.Name, longest.Name, FormatMicros(entity.TtlMicros),
-			FormatMicros(longest.WindowMicros))
+		p.fail(ttl, "the ttl is shorter than the window of %s.%s, so a key that is idle for %s would lose events that "+
+			"still count; raise it to %s, or shorten the window", entity.Name, longest.Name,
+			FormatMicros(entity.TtlMicros), FormatMicros(longest.WindowMicros))
 	}
 }
 

@@ -23,25 +23,9 @@ func OfVersion(app *pb.App, r plan.Resolution) []string {
 	before, after := app.Active.GetSpec(), r.Version.Spec
 	warnings := slices.Concat(expiryWarnings(app.Active, r.Version), storeWarnings(before, after),
 		timerWarnings(app, r.Version), listenerWarnings(before, after), OfLines(r.Version), listWarnings(before, after),
-		filledFromListWarnings(before, r), ruleWarnings(r.Version))
+		filledFromListWarnings(before, r))
 	if app.Pending != nil && r.Since != app.Backfill.GetSince() {
 		warnings = append(warnings, fmt.Sprintf("this cancels the backfill of version %d", app.Pending.Number))
-	}
-	return warnings
-}
-
-// ruleWarnings finds the rules that concurrent or late events mislead.
-func ruleWarnings(version *pb.Version) (warnings []string) {
-	if len(version.Spec.Decide) == 0 {
-		return nil
-	}
-	v, err := plan.Compile(version)
-	if err != nil {
-		return nil // the file is refused elsewhere
-	}
-	for _, d := range v.Spec.Decide {
-		r := rulesOf(v, d.Name)
-		warnings = slices.Concat(warnings, r.burstWarnings(), r.aheadWarnings(), r.amountWarnings())
 	}
 	return warnings
 }

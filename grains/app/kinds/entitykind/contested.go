@@ -185,7 +185,7 @@ func (r *router) takeReplayed(t *plan.Target, key string, features eval.Row) {
 			column := t.FirstColumn + i
 			features.Values[i], features.Precisions[i] = replayed.Values[i], precision
 			r.doubts = slices.DeleteFunc(r.doubts, func(d plan.Doubt) bool { return d.Column == column })
-			if t.Features[i].GetAheadMicros() > 0 && res != nil && (holding || res.Seq != p.Seq) {
+			if t.Guards(i) && res != nil && (holding || res.Seq != p.Seq) {
 				r.overtaken = append(r.overtaken, column)
 			}
 		}

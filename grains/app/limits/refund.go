@@ -1,4 +1,4 @@
-package warning
+package limits
 
 import (
 	"fmt"
@@ -10,23 +10,20 @@ import (
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
-// amountWarnings finds the rules that set a label's amounts against a sum which leaves out some of their events. The
-// refund of a declined payment would then free room under a limit.
-func (d *rules) amountWarnings() (warnings []string) {
-	for _, t := range d.event.Targets {
-		for a, amounts := range t.Features {
-			for s, sum := range t.Features {
-				keys := missingKeys(amounts, sum)
-				if keys != nil && d.offsets(t, s, a) {
-					warnings = append(warnings, fmt.Sprintf("a rule sets %s.%s against %[1]s.%[3]s, but they cover different "+
-						"%[4]s events, so an amount may free room that was never used; give %[1]s.%[2]s {%[5]s}",
-						t.Name, amounts.Name, sum.Name, amounts.Event, strings.Join(keys, ", ")))
-				}
+// checkRefunds finds a rule that sets a label's amounts against a sum which leaves out some of their events. The refund
+// of a declined payment would then free room under a limit.
+func (d *rules) checkRefunds(t *plan.Target) error {
+	for a, amounts := range t.Features {
+		for s, sum := range t.Features {
+			keys := missingKeys(amounts, sum)
+			if keys != nil && d.offsets(t, s, a) {
+				return fmt.Errorf("a rule sets %s.%s against %[1]s.%[3]s, but they cover different %[4]s events, so an amount "+
+					"could free room that was never used; give %[1]s.%[2]s {%[5]s}", t.Name, amounts.Name, sum.Name,
+					amounts.Event, strings.Join(keys, ", "))
 			}
 		}
 	}
-	slices.Sort(warnings)
-	return slices.Compact(warnings) // an entity may have several roles
+	return nil
 }
 
 // offsets takes the indexes of two features.
@@ -49,8 +46,8 @@ func missingKeys(amounts, sum *appv1.Feature) (keys []string) {
 	}
 	isLonger := amounts.WindowMicros == 0 || amounts.WindowMicros > sum.WindowMicros
 	add(sum.WindowMicros != 0, isLonger, "over: "+spec.FormatMicros(sum.WindowMicros))
-	add(sum.AheadMicros != nil, amounts.AheadMicros == nil || sum.GetAheadMicros() != amounts.GetAheadMicros(),
-		"ahead: "+spec.FormatMicros(sum.GetAheadMicros()))
+	add(sum.AheadMicros != nil || amounts.AheadMicros != nil, plan.AheadOfTotal(amounts) > plan.AheadOfTotal(sum),
+		"ahead: "+spec.FormatMicros(plan.AheadOfTotal(sum)))
 	add(sum.Since != "", sum.Since != amounts.Since, "since: "+sum.Since)
 	add(sum.Role != "", sum.Role != amounts.Role, "as: "+sum.Role)
 	add(sum.Where != "", sum.Where != amounts.Where, fmt.Sprintf("where: %q", sum.Where))
