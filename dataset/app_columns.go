@@ -258,13 +258,22 @@ func (a *appParser) checkMatched(t *tabular.Table) error {
 		}
 		switch {
 		case clears && a.catalog.deferClearing(field, report):
-		case refused, c.Field == s.declared.EventSpec.Time && spare != nil && !s.declared.Replaces:
+		case refused:
+			return problem
+		case c.Field == s.declared.EventSpec.Time && !s.declared.Replaces && slices.ContainsFunc(spare, mayBeTime):
 			return problem // old rows would pass for new ones
 		default:
 			s.Warn(problem.Error())
 		}
 	}
 	return nil
+}
+
+var timeWord = regexp.MustCompile(`^(?:at|on|ts|dt|day|when|created)$|time|^date|date$`)
+
+// mayBeTime reports whether a column is named like a time.
+func mayBeTime(column string) bool {
+	return slices.ContainsFunc(tabular.Words(column), timeWord.MatchString)
 }
 
 // suggestColumn returns a column with a similar name, or a placeholder.

@@ -60,7 +60,8 @@ func TestOldEventsOfAnAppNeedAChoice(t *testing.T) {
 	s.run("import app aging counted -", old, "published 2 events")
 	s.run("import app aging decided -", old, "would publish decided decisions and open their cases; nothing was sent")
 	s.run("import app aging timed -", old, "would call the actor dunning; nothing was sent")
-	s.run("import app aging timed -", strings.Replace(old, "time", "zeit", 1), "standard input: no column for the field")
+	s.run("import app aging timed -", strings.Replace(old, "time", "booked_on", 1),
+		"error: granary import app: standard input: no column for the field time")
 	s.run("import app aging timed - --history", old, "published 2 events")
 }
 

@@ -49,7 +49,7 @@ func TestBadImportIsUndoneAndRedone(t *testing.T) {
 	run := startLimitApp(t)
 	const load, get = "import app shop pay - --history", "app get shop card c -o json"
 	file := fmt.Sprintf("id,at,card,cents\n1,%s,c,500\n", time.Now().Add(-time.Hour).UTC().Format(time.RFC3339))
-	run(load+" --dry-run --map at=", "id,card,cents,cvv\n1,c,5,123", "ignored columns cvv")
+	run(load+" --dry-run", "id,card,cents,cvv\n1,c,5,123", "ignored columns cvv")
 	run("import ls", "", "no imports")
 	undo := "import undo " + importID.FindString(run(load+" --multiply cents=100", file, "to undo: granary import undo"))
 	run(load, file, "first run: granary "+undo)
