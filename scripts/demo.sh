@@ -94,7 +94,6 @@ show granary app get cards device phone-42
 step "An app with a gap: it counts only per card, so it approves a device that tries one card after another"
 cat >app.yaml <<'YAML'
 app: shop
-edition: 2
 events:
   payment: {fields: {card: string, device: string, cents: int}}
 entities:

@@ -14,7 +14,6 @@
 #
 # The mock refuses the card "empty". For the card "unclear", it takes the money but responds with an error.
 app: checkout
-edition: 2
 
 actors:
   order:  # its status goes from new to pending, and then to completed or undone

@@ -1,6 +1,5 @@
 # Wallets that hold and transfer money. Each wallet is an actor: it has its own state and runs one call at a time.
 app: bank
-edition: 2
 
 actors:
   wallet:

@@ -9,6 +9,7 @@ import (
 
 	"github.com/granary-dev/granary/apps/analyze/training"
 	"github.com/granary-dev/granary/grains/app/plan"
+	"github.com/granary-dev/granary/grains/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
@@ -104,7 +105,10 @@ func sameRows(a, b *plan.Version) bool { return proto.Equal(rowDefinition(a), ro
 
 func rowDefinition(v *plan.Version) *pb.Version {
 	s := proto.CloneOf(v.Spec)
-	s.Decide, s.Models, s.Extended, s.Folds = nil, nil, false, false
+	s.Decide, s.Models, s.Extended, s.Folds, s.Defaults = nil, nil, false, false, 0
+	for _, e := range s.Events {
+		e.Fields = spec.WithoutImplied(e.Fields)
+	}
 	if !slices.ContainsFunc(s.Derived, func(d *appv1.Derived) bool { return strings.Contains(d.Expression, "lists") }) {
 		s.Lists = nil
 	}

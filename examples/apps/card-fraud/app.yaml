@@ -1,6 +1,5 @@
 # Decides on card payments, and learns from chargebacks.
 app: cards
-edition: 2
 
 events:
   payment:
@@ -17,7 +16,7 @@ entities:
   card:
     key: card
     features:
-      tries: {count: payment, over: [10m, 1d], ahead: 10m}  # a late payment also counts those of the next 10 minutes
+      tries: {count: payment, over: [10m, 1d]}
       spend: {avg: payment.cents, over: 30d}
       device: {last: payment.device, ahead: 0s}
   device:

@@ -3,7 +3,6 @@
 #   granary import app payments payment payments.csv
 #   granary app get payments card c1 --at 2026-03-02T12:00:00Z
 app: payments
-edition: 2
 
 events:
   payment:

@@ -1,6 +1,5 @@
 # Recommends products on a shop's home page, product pages and cart, and tests a learnt ranking by its revenue.
 app: store
-edition: 2
 
 events:
   catalog:

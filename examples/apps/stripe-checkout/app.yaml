@@ -1,6 +1,5 @@
 # Decides on each attempt before Stripe charges the card, and learns from Stripe's disputes and fraud warnings.
 app: checkout
-edition: 2
 
 sources:
   stripe:  # POST /apps/checkout/sources/stripe; other types are acknowledged and counted
@@ -29,7 +28,7 @@ events:
     fields:
       id: {type: string, required: true}
       at: time
-      customer: {type: string, required: true}  # for a guest, the id of the session
+      customer: string  # for a guest, the id of the session
       card: string  # Stripe's fingerprint
       device: string
       cents: {type: int, required: true}  # in the currency's minor unit
@@ -110,7 +109,7 @@ entities:
   device:
     key: device
     features:
-      cards: {distinct: payment.card, over: [1h, 7d], ahead: 1h}
+      cards: {distinct: payment.card, over: [1h, 7d]}
       failures: {count: failed, over: 1h}
       stolen: {count: stolen, over: 7d}
       risk: {rate: fraud, over: 90d}

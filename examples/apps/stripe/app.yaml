@@ -1,6 +1,5 @@
 # Follows Stripe's charges through failures, refunds and disputes, and queues suspicious ones for review.
 app: charges
-edition: 2
 
 sources:
   stripe:  # POST /apps/charges/sources/stripe; other types are acknowledged and counted

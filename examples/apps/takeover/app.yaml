@@ -1,6 +1,5 @@
 # Challenges or denies logins that look like an account takeover.
 app: logins
-edition: 2
 
 events:
   login:
@@ -17,15 +16,15 @@ entities:
   user:
     key: user
     features:
-      failures: {count: login, over: 15m, ahead: 15m, where: "!password_ok"}
+      failures: {count: login, over: 15m, where: "!password_ok"}
       home: {top: login.country, over: 90d, where: password_ok}
-      devices: {last: login.device, n: 10, ahead: 0s, where: password_ok}
+      devices: {last: login.device, n: 10, where: password_ok}
       idle: {since_last: login, ahead: 0s, where: password_ok}
   ip:
     key: ip
     ttl: 30d
     features:
-      users: {distinct: login.user, over: 1h, ahead: 1h}
+      users: {distinct: login.user, over: 1h}
       failures: {count: login, over: 1h, where: "!password_ok"}
       takeovers: {count: takeover, over: 30d}
 

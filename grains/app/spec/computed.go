@@ -5,6 +5,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/granary-dev/granary/grains/compute/rule"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
@@ -64,7 +65,7 @@ func (p *parser) computedField(event *appv1.EventSpec, index int, values []*yaml
 		p.add(p.locate(n, fault))
 		return
 	}
-	f.Value = p.canonical(text, e.Divisions)
+	f.Value = rule.Canonical(text, e.Divisions...)
 	switch result := TypeOf(e.Expression); {
 	case f.Name == event.Id || f.Name == event.Time:
 		p.fail(n, "the id and the time of an event cannot be computed; read %s with from", f.Name)

@@ -41,10 +41,6 @@ func (p *parser) review(n *yaml.Node, variables []rule.Variable) (*rule.Reviewed
 	return e, nil
 }
 
-func (p *parser) canonical(text string, divisions []rule.Division) string {
-	return rule.Canonical(text, divisions...)
-}
-
 // OneLine removes the line breaks that the canonical form has in long expressions.
 func OneLine(text string) string { return lineJoiner.Replace(text) }
 

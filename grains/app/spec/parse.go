@@ -213,7 +213,7 @@ func (p *parser) decisions(sections map[string]*yaml.Node, labelled []*yaml.Node
 	}
 	for i, r := range p.spec.Rank {
 		p.warnOfLogs(r, p.rankOptions[i]["from"])
-		p.warnOfUnlisted(r, p.rankOptions[i]["each"])
+		p.requireRecord(r)
 	}
 }
 

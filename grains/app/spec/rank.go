@@ -269,7 +269,7 @@ func (p *parser) rankExpression(r *appv1.RankSpec, n *yaml.Node, what string, ty
 			p.fail(n, "where runs before the models; use %s in score", name)
 		}
 	}
-	return p.canonical(text, e.Divisions)
+	return rule.Canonical(text, e.Divisions...)
 }
 
 // splitKeys returns the entities, roles and fields of an event that can be a split.

@@ -116,8 +116,8 @@ func attributes(entity *appv1.EntitySpec, role, event string) []*appv1.Feature {
 	})
 }
 
-// warnOfUnlisted keeps the keys that have had only updates out of a ranking, unless its filter decides on them.
-func (p *parser) warnOfUnlisted(r *appv1.RankSpec, _ *yaml.Node) {
+// requireRecord keeps the keys that have had only updates out of a ranking, unless its filter decides on them.
+func (p *parser) requireRecord(r *appv1.RankSpec) {
 	features := EntityOf(p.spec, r.Each).Features
 	i := slices.IndexFunc(features, IsDelisting)
 	if i < 0 || features[i].Where == "" {
