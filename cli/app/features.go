@@ -69,7 +69,7 @@ func getCommand(a *cli.App, t *cli.Target) *cobra.Command {
 		Use:   "get APP ENTITY KEY...",
 		Short: "Read the features of one or more keys",
 		Long: `Reads features now, or with windows that end at a past event time. Write a composite key as A/B, with "/" and
-"%" in its parts as %2F and %25. Without events, counts are 0, as are sums in edition 2, and the rest is null.
+"%" in its parts as %2F and %25. Without events, counts and sums are 0, and the rest is null.
 
 A value is approximate if it was estimated from tiles, and incomplete if its window reaches events that have expired.
 It is cut, and also incomplete, if it is a truncated text or has overflowed; a rule that uses it fails.
