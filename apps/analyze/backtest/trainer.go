@@ -34,7 +34,7 @@ type trainer struct {
 
 func newTrainer(q *Query, label *plan.Label) *trainer {
 	v := q.App.Active
-	state := &pb.Trainer{Offline: true, WeighsYoung: true, AllowsForStops: true}
+	state := &pb.Trainer{Offline: true, WeighsYoung: true, WeighsLate: true, AllowsForStops: true}
 	t := &trainer{app: v.Spec.App, label: label, state: state,
 		held: &pb.Models{}, pending: newLabelQueue(q), plan: q.App}
 	trainerkind.Configure(t, t.app, t.state, plan.Training(v.Spec, label.LabelSpec))

@@ -39,6 +39,8 @@ type Learner struct {
 	// WeighYoung lets an unlabelled example count in part before it is mature. Without it, a training takes the young
 	// positives without the examples beside them.
 	WeighYoung bool
+	// WeighLate extends WeighYoung past the default maturity, if many true labels arrive later than that.
+	WeighLate bool
 	// DeferDrifting fits the inputs of [Learner.Drifting] last.
 	DeferDrifting bool
 	// KeepStops keeps a sample of the stopped events, for [RecentStops].

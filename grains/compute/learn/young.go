@@ -13,6 +13,9 @@ import (
 // and any further ones come through a faster channel.
 const earlyQuantile, maxEarly = 0.05, 0.15
 
+// minLateDays is the number of days on which late labels must have arrived. Those of a single upload only lack a time.
+const minLateDays = 10
+
 // delays are in order.
 type delays []int64
 
@@ -23,7 +26,8 @@ func (d delays) within(age int64) float64 {
 
 // reporting estimates how many of an event's possible true labels have arrived at each age.
 type reporting struct {
-	now, maturity int64
+	// An event has all its labels from the age horizon on.
+	now, horizon int64
 	// usual has the delays of mature events. fast has those of young events that are too short to be among them, and
 	// fastShare is their share of the young labels.
 	usual, fast delays
@@ -63,9 +67,13 @@ func (l *Learner) reporting(s *fraudv1.Trainer) *reporting {
 	if !l.WeighYoung || maturity == 0 {
 		return nil
 	}
-	youngFrom := s.ClockMicros - maturity + 1
+	horizon := maturity
+	if l.WeighLate && s.MaturityMicros == 0 {
+		horizon = max(maturity, lateHorizon(s))
+	}
+	youngFrom := s.ClockMicros - horizon + 1
 	mature := countBefore(s.Frauds, youngFrom)
-	r := &reporting{now: s.ClockMicros, maturity: maturity, usual: delaysOf(s.Frauds[:mature]),
+	r := &reporting{now: s.ClockMicros, horizon: horizon, usual: delaysOf(s.Frauds[:mature]),
 		silent: silentShare(s.Charges[:countBefore(s.Charges, youngFrom)])}
 	if len(r.usual) < minDelays {
 		r.usual = delaysOf(s.Frauds)
@@ -73,6 +81,22 @@ func (l *Learner) reporting(s *fraudv1.Trainer) *reporting {
 	}
 	r.findFast(s.Frauds[mature:])
 	return r
+}
+
+// lateHorizon returns the delay of 95% of the frauds, or 0 if they do not keep arriving after the default maturity. It
+// leaves half of the sample's time for the events that show all delays.
+func lateHorizon(s *fraudv1.Trainer) int64 {
+	lateDays := map[int64]bool{}
+	for _, e := range s.Frauds {
+		if e.DelayHours > 0 && delayOf(e) > DefaultMaturityDays*day {
+			lateDays[(e.AtMicros+delayOf(e))/day] = true
+		}
+	}
+	if len(lateDays) < minLateDays {
+		return 0
+	}
+	all := delaysOf(s.Frauds)
+	return min(all[len(all)*95/100], min(sampleSpan, s.ClockMicros-s.Frauds[0].AtMicros)/2)
 }
 
 func silentShare(mature []*fraudv1.Example) float64 {
@@ -108,7 +132,7 @@ func (r *reporting) findFast(young []*fraudv1.Example) {
 // reported returns the share of true labels that an event from a time would have by now.
 func (r *reporting) reported(at int64) float64 {
 	age := r.now - at
-	if age >= r.maturity {
+	if age >= r.horizon {
 		return 1
 	}
 	return float64((1-r.fastShare)*r.usual.within(age)) + float64(r.fastShare*r.fast.within(age))
@@ -116,9 +140,9 @@ func (r *reporting) reported(at int64) float64 {
 
 // young returns the unresolved examples of the training period that could have a label by now.
 func (l *Learner) young(s *fraudv1.Trainer, r *reporting) (examples []*fraudv1.Example) {
-	from := l.periodStart(s)
-	for _, e := range between(s.Charges, from, periodEnd(s, from, r.maturity)) {
-		if !resolved(s, e, r.maturity) && r.silent > 0 && r.reported(e.AtMicros) > 0 {
+	from, maturity := l.periodStart(s), Maturity(s)
+	for _, e := range between(s.Charges, from, periodEnd(s, from, maturity)) {
+		if !resolved(s, e, maturity) && r.silent > 0 && r.reported(e.AtMicros) > 0 {
 			examples = append(examples, e)
 		}
 	}
@@ -127,7 +151,7 @@ func (l *Learner) young(s *fraudv1.Trainer, r *reporting) (examples []*fraudv1.E
 
 // weigh adjusts the row of an example that is young. A stopped event has no unlabelled ones beside it.
 func (r *reporting) weigh(row *boost.Row, e *fraudv1.Example) {
-	young := r.now-e.AtMicros < r.maturity
+	young := r.now-e.AtMicros < r.horizon
 	switch {
 	case young && e.Label == fraudv1.Label_LABEL_UNSPECIFIED:
 		row.Weight, row.Unreported = float64(row.Weight*r.silent), 1-r.reported(e.AtMicros)

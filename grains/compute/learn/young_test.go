@@ -141,3 +141,37 @@ func TestWronglyDeclinedSegmentRecovers(t *testing.T) {
 		t.Errorf("the segment still scores %.2f", got)
 	}
 }
+
+// lateMarket has the default maturity.
+func lateMarket(weighLate bool, usual segment) *market {
+	m := newMarket(true, usual)
+	m.WeighLate, m.state.MaturityMicros = weighLate, 0
+	return m
+}
+
+func TestLateFraudsAreNotLearntAsGenuine(t *testing.T) {
+	late := func(r *rand.Rand) int64 { return 5*day + r.Int64N(40*day) }
+	usual := segment{100, 0.02, late, false}
+	for _, weighLate := range []bool{false, true} {
+		m := lateMarket(weighLate, usual)
+		m.run(35, usual, segment{20, 0.95, late, false})
+		got, usualScore := m.score(1), m.score(0)
+		t.Logf("WeighLate %t: the pattern scores %.2f, and other events %.3f", weighLate, got, usualScore)
+		if weighLate && got < 0.7 || !weighLate && got > 0.5 || math.Abs(usualScore-usual.rate) > 0.005 {
+			t.Errorf("WeighLate %t: a pattern with 95%% fraud scores %.2f", weighLate, got)
+		}
+	}
+}
+
+func TestWeighLateChangesNothingWithoutLateLabels(t *testing.T) {
+	timely := func(r *rand.Rand) int64 { return r.Int64N(10 * day) }
+	m := lateMarket(false, segment{100, 0.02, timely, false})
+	for _, e := range m.state.Frauds[:len(m.state.Frauds)/2] { // an upload of old labels without their times
+		m.setDelay(e, m.now-e.AtMicros)
+	}
+	want := m.score(0)
+	m.WeighLate = true
+	if got := m.score(0); got != want {
+		t.Errorf("got the score %v, want %v", got, want)
+	}
+}

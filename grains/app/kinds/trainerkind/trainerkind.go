@@ -22,13 +22,14 @@ import (
 // Kind is the trainer of one label. A label has one sample for all its models, so a model that is added later trains at
 // once.
 var Kind = grains.Kind[*pb.Trainer]{
-	Name: app.LearnerKind, Version: 4, Doc: "Trains the models of an app's label.", SnapshotEvery: 1024,
+	Name: app.LearnerKind, Version: 5, Doc: "Trains the models of an app's label.", SnapshotEvery: 1024,
 	ExpectedStateBytes: app.BoundedStateBytes,
-	Handlers:           trainingHandlers(allowForStops),
+	Handlers:           trainingHandlers(weighLate),
 	Earlier: []grains.Logic[*pb.Trainer]{
 		{Version: 1, Handlers: trainingHandlers(func(*pb.Trainer) {})},
 		{Version: 2, Handlers: trainingHandlers(rollout.Start)},
 		{Version: 3, Handlers: trainingHandlers(weighYoung)},
+		{Version: 4, Handlers: trainingHandlers(allowForStops)},
 	},
 }
 
@@ -41,6 +42,12 @@ func weighYoung(s *pb.Trainer) {
 func allowForStops(s *pb.Trainer) {
 	weighYoung(s)
 	s.AllowsForStops = true
+}
+
+// weighLate keeps the frauds that are reported after the default maturity from counting as genuine until then.
+func weighLate(s *pb.Trainer) {
+	allowForStops(s)
+	s.WeighsLate = true
 }
 
 // trainingHandlers call prepare before each turn that may train. Without a rollout, every training goes live.
@@ -91,7 +98,8 @@ var Models = grains.Kind[*pb.Models]{
 // Selector returns the part of a trainer's logic that chooses and weighs its examples. It does not modify the state.
 func Selector(s *pb.Trainer) *learn.Learner {
 	l := eval.Learner
-	l.WeighYoung, l.DeferDrifting, l.KeepStops = s.WeighsYoung, s.AllowsForStops, s.AllowsForStops
+	l.WeighYoung, l.WeighLate = s.WeighsYoung, s.WeighsLate
+	l.DeferDrifting, l.KeepStops = s.AllowsForStops, s.AllowsForStops
 	if s.InputsVersion != 0 {
 		l.Usable = func(e *fraudv1.Example) bool { return hasInputs(s, e) }
 	}

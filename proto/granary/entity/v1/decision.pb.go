@@ -1419,8 +1419,10 @@ type Trainer struct {
 	Replacements []uint32 `protobuf:"fixed32,10,rep,packed,name=replacements,proto3" json:"replacements,omitempty"`
 	// Trainings allow for the stopped events, and are compared on them, from version 4 of the kind on.
 	AllowsForStops bool `protobuf:"varint,11,opt,name=allows_for_stops,json=allowsForStops,proto3" json:"allows_for_stops,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Trainings allow for true labels that arrive after the default maturity, from version 5 of the kind on.
+	WeighsLate    bool `protobuf:"varint,12,opt,name=weighs_late,json=weighsLate,proto3" json:"weighs_late,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Trainer) Reset() {
@@ -1526,6 +1528,13 @@ func (x *Trainer) GetReplacements() []uint32 {
 func (x *Trainer) GetAllowsForStops() bool {
 	if x != nil {
 		return x.AllowsForStops
+	}
+	return false
+}
+
+func (x *Trainer) GetWeighsLate() bool {
+	if x != nil {
+		return x.WeighsLate
 	}
 	return false
 }
@@ -2722,7 +2731,7 @@ const file_granary_entity_v1_decision_proto_rawDesc = "" +
 	"\x06review\x18\x03 \x01(\tR\x06review\x124\n" +
 	"\aremnant\x18\x04 \x01(\v2\x1a.granary.entity.v1.RemnantR\aremnant\"(\n" +
 	"\fPreselection\x12\x18\n" +
-	"\aweights\x18\x01 \x03(\x02R\aweights\"\xce\x03\n" +
+	"\aweights\x18\x01 \x03(\x02R\aweights\"\xef\x03\n" +
 	"\aTrainer\x121\n" +
 	"\x06sample\x18\x01 \x01(\v2\x19.granary.fraud.v1.TrainerR\x06sample\x127\n" +
 	"\btraining\x18\x02 \x01(\v2\x1b.granary.entity.v1.TrainingR\btraining\x124\n" +
@@ -2736,7 +2745,9 @@ const file_granary_entity_v1_decision_proto_rawDesc = "" +
 	"\x0einputs_version\x18\t \x01(\rR\rinputsVersion\x12\"\n" +
 	"\freplacements\x18\n" +
 	" \x03(\aR\freplacements\x12(\n" +
-	"\x10allows_for_stops\x18\v \x01(\bR\x0eallowsForStops\"{\n" +
+	"\x10allows_for_stops\x18\v \x01(\bR\x0eallowsForStops\x12\x1f\n" +
+	"\vweighs_late\x18\f \x01(\bR\n" +
+	"weighsLate\"{\n" +
 	"\bTraining\x120\n" +
 	"\x06models\x18\x01 \x03(\v2\x18.granary.entity.v1.ModelR\x06models\x12'\n" +
 	"\x0fotherwise_false\x18\x02 \x01(\bR\x0eotherwiseFalse\x12\x14\n" +

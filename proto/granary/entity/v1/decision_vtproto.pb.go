@@ -1183,6 +1183,12 @@ func (m *Trainer) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.WeighsLate {
+		i--
+		dAtA[i] = 1
+		i--
+		dAtA[i] = 0x60
+	}
 	if m.AllowsForStops {
 		i--
 		dAtA[i] = 1
@@ -2687,6 +2693,9 @@ func (m *Trainer) SizeVT() (n int) {
 		n += 1 + protohelpers.SizeOfVarint(uint64(len(m.Replacements)*4)) + len(m.Replacements)*4
 	}
 	if m.AllowsForStops {
+		n += 2
+	}
+	if m.WeighsLate {
 		n += 2
 	}
 	n += len(m.unknownFields)
@@ -4342,6 +4351,14 @@ func (m *Trainer) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			v = int(varint)
 			m.AllowsForStops = bool(v != 0)
+		case 12:
+			var v int
+			var varint uint64
+			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "WeighsLate"); err != nil {
+				return err
+			}
+			v = int(varint)
+			m.WeighsLate = bool(v != 0)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -6505,6 +6522,14 @@ func (m *Trainer) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			v = int(varint)
 			m.AllowsForStops = bool(v != 0)
+		case 12:
+			var v int
+			var varint uint64
+			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "WeighsLate"); err != nil {
+				return err
+			}
+			v = int(varint)
+			m.WeighsLate = bool(v != 0)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
