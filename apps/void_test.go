@@ -31,7 +31,8 @@ models: {own: {learn: fraud, inputs: [cents]}}
 decide: {sale: {rules: [{name: large, when: cents > 900, then: decline}, {name: small, when: cents < 20, then: look}]}}
 `
 
-var withoutUnless = strings.Replace(withUnless, ", unless: failed", "", 1)
+// withoutUnless renames the label failed, which a learnt label would take as its unless.
+var withoutUnless = strings.NewReplacer(", unless: failed", "", "  failed:", "  refused:").Replace(withUnless)
 
 func timedSale(id, at, cents int) string {
 	return fmt.Sprintf(`{"id":"%d","at":%d,"card":"%d","shop":"s","cents":%d}`, id, at, id%7, cents)

@@ -86,7 +86,7 @@ entities:
 	const withShop = source + "  shop: {key: shop, features: {n: {count: sale}}}\n"
 	expect("a backtest of rules", events, backtest(source))
 	usesShop := strings.Replace(withShop, "otherwise:",
-		"rules: [{name: busy, when: shop.n > 3, then: stop}], otherwise:", 1)
+		"rules: [{name: busy, when: shop.n > 3, then: decline}], otherwise:", 1)
 	expect("a backtest of a feature", 4*events, backtest(usesShop)) // in each pass of its training set
 
 	c.Apply(withShop)

@@ -97,11 +97,11 @@ func (m *mentions) noteArgument(args []syntax.Expr, position int, name string) {
 	}
 }
 
-// warnOfCallbacks finds the names that would fail only when their line runs.
-func (p *Program) warnOfCallbacks() {
+// checkCallbacks finds the names that would fail only when their line runs.
+func (p *Program) checkCallbacks() {
 	for _, text := range p.callbacks {
 		if name := text.Value.(string); p.functions[name] == nil {
-			p.Warnings = append(p.Warnings, errorAt(text.TokenPos, "%v", p.unknownMethod(name)))
+			p.Mistakes = append(p.Mistakes, errorAt(text.TokenPos, "%v", p.unknownMethod(name)))
 		}
 	}
 }

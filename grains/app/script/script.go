@@ -40,8 +40,8 @@ var dialect = &syntax.FileOptions{Set: true, While: true}
 
 // Program is a compiled script. It is safe for concurrent use.
 type Program struct {
-	// Warnings are about what may not work as the author expects.
-	Warnings []*Error
+	// Mistakes keep a new script from being applied. A stored one runs regardless, and fails in those parts.
+	Mistakes []*Error
 
 	file      string
 	functions map[string]*function
@@ -82,11 +82,11 @@ func Compile(file, text string) (*Program, error) {
 		}
 		p.functions[name] = &function{fn, signatureOf(name, fn)}
 		if first := nameOfParameter(fn, 0); Public(name) && first != "ctx" {
-			p.Warnings = append(p.Warnings, errorAt(fn.Position(), "clients can call %s, which gets ctx as %s; "+
-				"if it is a helper, name it _%[1]s", name, first))
+			p.Mistakes = append(p.Mistakes, errorAt(fn.Position(), "clients could call %s, which would get ctx as %s; "+
+				"name a helper _%[1]s, and a method's first parameter ctx", name, first))
 		}
 	}
-	p.warnOfCallbacks()
+	p.checkCallbacks()
 	return p, nil
 }
 

@@ -117,7 +117,7 @@ func TestHabitsFromPythonGetAHint(t *testing.T) {
 func TestMisspeltCallbacksAreReported(t *testing.T) {
 	p := must(script.Compile("a.star", method("ctx.after('t', 1, 'g')\nctx.after('g', 1, method = 'f')\n"+
 		"ctx.call('a/1', 'other', then = 'h')")))
-	if got := fmt.Sprint(p.Warnings); len(p.Warnings) != 2 || !strings.Contains(got, `a.star:2: unknown method "g"`) ||
+	if got := fmt.Sprint(p.Mistakes); len(p.Mistakes) != 2 || !strings.Contains(got, `a.star:2: unknown method "g"`) ||
 		!strings.Contains(got, `a.star:4: unknown method "h"`) {
 		t.Error(got)
 	}
@@ -125,8 +125,8 @@ func TestMisspeltCallbacksAreReported(t *testing.T) {
 
 func TestHelperThatClientsCanCallIsReported(t *testing.T) {
 	p := must(script.Compile("a.star", "def rate():\n  pass\ndef fee(cents):\n  pass\ndef _tax(cents):\n  pass\n"))
-	if len(p.Warnings) != 1 || !strings.HasPrefix(p.Warnings[0].Error(), "a.star:3: clients can call fee") {
-		t.Errorf("got %v", p.Warnings)
+	if len(p.Mistakes) != 1 || !strings.HasPrefix(p.Mistakes[0].Error(), "a.star:3: clients could call fee") {
+		t.Errorf("got %v", p.Mistakes)
 	}
 }
 

@@ -121,8 +121,8 @@ func (p *parser) methods(a *appv1.ActorSpec, n *yaml.Node) {
 		p.fail(n, "%v", err)
 		return
 	}
-	for _, warning := range program.Warnings {
-		p.warn(n, "%v", warning)
+	for _, mistake := range program.Mistakes {
+		p.fail(n, "%v", mistake)
 	}
 	for _, event := range a.Events {
 		err := program.CheckListener(event.Name)
@@ -130,15 +130,17 @@ func (p *parser) methods(a *appv1.ActorSpec, n *yaml.Node) {
 			p.fail(n, "%v", err)
 		}
 	}
-	p.warnOfUnheard(a, program, n)
+	p.checkListeners(a, program, n)
 	a.Methods = slices.DeleteFunc(program.Signatures(), func(m *appv1.ActorMethod) bool { return !script.Public(m.Name) })
 }
 
-func (p *parser) warnOfUnheard(a *appv1.ActorSpec, program *script.Program, n *yaml.Node) {
+// checkListeners refuses a listener that no event would call.
+func (p *parser) checkListeners(a *appv1.ActorSpec, program *script.Program, n *yaml.Node) {
 	for _, m := range program.Signatures() {
 		event, isListener := strings.CutPrefix(m.Name, script.ListenerPrefix)
 		if isListener && Find(p.spec.Events, event) != nil && Find(a.Events, event) == nil {
-			p.warn(n, "no event calls %s; add %s to the events of %s, with the field that is its key", m.Name, event, a.Name)
+			p.fail(n, "no event calls %s; remove it, or add %s to the events of %s with the field that is its key", m.Name,
+				event, a.Name)
 		}
 	}
 }

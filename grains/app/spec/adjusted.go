@@ -106,8 +106,8 @@ func (p *parser) checkAmounts(label *appv1.LabelSpec, o map[string]*yaml.Node) {
 	}
 	for _, source := range label.Sources {
 		if label.Running && source.GetAmount() != "" && Find(p.spec.Events, source.Event).Time == "" {
-			p.warn(o["running"], "%s has no time, so a total that arrives late replaces a newer one; add time: FIELD to it",
-				source.Event)
+			p.fail(o["running"], "%s has no time, so a total that arrives late would replace a newer one; add time: FIELD "+
+				"to it", source.Event)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package spec
 
 import (
+	"slices"
 	"strings"
 	"time"
 
@@ -28,6 +29,9 @@ const (
 
 // FraudLabel is the name of the label that reviews ask for, if an event has it.
 const FraudLabel = "fraud"
+
+// OtherwiseUnknown is the value of otherwise with which an event without the label never counts as false.
+const OtherwiseUnknown = "unknown"
 
 // LabelImportedMember is true in the implicit events that an import makes from the label column of a file.
 const LabelImportedMember = "imported"
@@ -85,16 +89,33 @@ func (p *parser) label(def pair) map[string]*yaml.Node {
 			p.fail(o[key], "%s is computed from the event that by names; add by, or remove %[1]s", key)
 		}
 	}
-	if label.OtherwiseFalse = o["otherwise"] != nil; label.OtherwiseFalse &&
-		!strings.EqualFold(o["otherwise"].Value, "false") {
-		p.fail(o["otherwise"], "otherwise must be false; name the label after the rare case, such as fraud")
-	}
-	if o["after"] != nil && o["otherwise"] == nil {
-		p.fail(o["after"], "after says when an unlabelled event counts as false; add otherwise: false")
-	}
-	label.AfterMicros = p.duration(o["after"], "after", time.Second, MaxAfter)
+	p.maturity(label, o)
 	p.spec.Labels = append(p.spec.Labels, label)
 	return o
+}
+
+// maturity reads what an event without the label counts as, and from which age on.
+func (p *parser) maturity(label *appv1.LabelSpec, o map[string]*yaml.Node) {
+	label.AfterMicros = p.duration(o["after"], "after", time.Second, MaxAfter)
+	switch otherwise := o["otherwise"]; {
+	case otherwise == nil:
+		label.OtherwiseFalse = o["after"] != nil || p.isLearnt(label.Name) // a model needs negative examples
+	case strings.EqualFold(otherwise.Value, "false"):
+		label.OtherwiseFalse = true
+	case otherwise.Value != OtherwiseUnknown:
+		p.fail(otherwise, "otherwise must be false or unknown; name the label after the rare case, such as fraud")
+	case o["after"] != nil:
+		p.fail(o["after"], "after says when an unlabelled event counts as false; remove it, or otherwise: unknown")
+	}
+}
+
+// isLearnt looks ahead to the models, whose problems are reported when they are read.
+func (p *parser) isLearnt(label string) bool {
+	var ahead reader
+	learns := func(key pair) bool { return key.key.Value == "learn" && key.value.Value == label }
+	return slices.ContainsFunc(ahead.pairs(p.sections["models"], "models", MaxModels), func(model pair) bool {
+		return slices.ContainsFunc(ahead.pairs(model.value, "a model", MaxFields), learns)
+	})
 }
 
 // declaredEvents returns the events of the file, which precede the implicit ones.

@@ -10,6 +10,9 @@ import (
 
 // An event is void for a label while the label has no value, and the one that its unless names is true.
 
+// failedLabel is the name of the label that unless defaults to, for a label that a model learns.
+const failedLabel = "failed"
+
 // Voids reports whether the unless of another label names a label.
 func Voids(s *appv1.Spec, label string) bool {
 	return slices.ContainsFunc(s.Labels, func(l *appv1.LabelSpec) bool { return l.Unless == label })
@@ -42,6 +45,21 @@ func (p *parser) labelsUnless(options []map[string]*yaml.Node) {
 			p.fail(n, "the label %s has unless itself; name one that has none", other.Name)
 		default:
 			label.Unless = other.Name
+		}
+	}
+	p.voidFailedEvents()
+}
+
+// voidFailedEvents keeps models from learning that a failed payment, which gets no chargeback, was genuine.
+func (p *parser) voidFailedEvents() {
+	failed := Find(p.spec.Labels, failedLabel)
+	if failed == nil || failed.Unless != "" || IsRanked(p.spec, failed.Event) {
+		return
+	}
+	for _, l := range p.spec.Labels {
+		matures := l.OtherwiseFalse && l.Unless == "" && p.isLearnt(l.Name)
+		if matures && l != failed && l.Event == failed.Event && !Voids(p.spec, l.Name) {
+			l.Unless = failedLabel
 		}
 	}
 }

@@ -47,3 +47,33 @@ func TestLabelUnlessNamesItsProblems(t *testing.T) {
 		}
 	}
 }
+
+func TestDefaultsOfALearntLabel(t *testing.T) {
+	const learnt = "\nmodels: {m: {learn: x}}\ndecide: {pay: {}}"
+	for source, want := range map[string]string{
+		withLabels("x: {of: pay}"):                                                      "false ",
+		withLabels("x: {of: pay, after: 3d}, failed: {of: pay}"):                        "true ",
+		withLabels("x: {of: pay}") + learnt:                                             "true ",
+		withLabels("x: {of: pay}, failed: {of: pay}") + learnt:                          "true failed",
+		withLabels("x: {of: pay}, failed: {of: login}") + learnt:                        "true ",
+		withLabels("x: {of: pay, unless: z}, z: {of: pay}, failed: {of: pay}") + learnt: "true z",
+		withLabels("x: {of: pay}, z: {of: pay, unless: x}, failed: {of: pay}") + learnt: "true ",
+		withLabels("x: {of: pay, otherwise: unknown}, failed: {of: pay}") + learnt:      "false ",
+	} {
+		s, err := spec.Parse(source)
+		if err != nil {
+			t.Fatal(err)
+		}
+		l := spec.Find(s.Labels, "x")
+		if got := fmt.Sprintf("%t %s", l.OtherwiseFalse, l.Unless); got != want {
+			t.Errorf("%s\ngot %q, want %q", source, got, want)
+		}
+	}
+}
+
+func TestRunningTotalNeedsATime(t *testing.T) {
+	_, _, err := parse(strings.Replace(lifeSource, ", time: at}", "}", 1))
+	if !strings.Contains(fmt.Sprint(err), "update has no time") {
+		t.Errorf("got %v", err)
+	}
+}

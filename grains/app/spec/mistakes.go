@@ -12,12 +12,11 @@ import (
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
-// Released files must keep applying, so the mistakes in rules are warnings unless the file lists its outcomes.
-
 // refusals are what other systems call a decline.
 var refusals = []string{"block", "blocked", "deny", "denied", "refuse", "refused", "reject", "rejected", "stop"}
 
-// checkOutcomes takes the node of each rule's outcome, which is nil for a rule with points.
+// checkOutcomes refuses the outcomes that look misspelt, unless the file lists them. It takes the node of each rule's
+// outcome, which is nil for a rule with points.
 func (p *parser) checkOutcomes(d *appv1.DecideSpec, thens []*yaml.Node) {
 	o := p.decideOptions[d.Name]
 	used := append([]*yaml.Node{o["otherwise"], o["blocked"], o["allowed"]}, thens...)
@@ -31,14 +30,11 @@ func (p *parser) checkOutcomes(d *appv1.DecideSpec, thens []*yaml.Node) {
 		meant := slices.IndexFunc(known, func(outcome string) bool { return spelling.IsTypo(n.Value, outcome) })
 		switch {
 		case slices.Contains(known, n.Value):
-		case meant >= 0 && Stops(d, known[meant]) && !Stops(d, n.Value):
-			p.warn(n, "the outcome %q stops nothing; did you mean %q? If not, list it under outcomes", n.Value, known[meant])
 		case meant >= 0:
-			p.warn(n, "%q and %q are different outcomes; correct the spelling, or list it under outcomes",
-				n.Value, known[meant])
+			p.fail(n, "unknown outcome %q; did you mean %q? If not, list all outcomes under outcomes", n.Value, known[meant])
 		case slices.Contains(refusals, strings.ToLower(n.Value)) && !d.HasStops && !Stops(d, n.Value):
-			p.warn(n, "the outcome %q is not a stop, so its events count as having taken place; write %s, or list it "+
-				"under stops", n.Value, d.Blocked)
+			p.fail(n, "the outcome %q is not a stop, so its events would count as having taken place; write %s, or list "+
+				"it under stops", n.Value, d.Blocked)
 		default:
 			known = append(known, n.Value)
 		}
@@ -64,21 +60,21 @@ func (p *parser) checkListedOutcomes(d *appv1.DecideSpec, list *yaml.Node, used 
 	checkDefault("blocked", d.Blocked)
 }
 
-// checkReach finds the rules that can never decide.
+// checkReach refuses the rules that can never decide.
 func (p *parser) checkReach(d *appv1.DecideSpec, conditions []expression) {
 	thresholds := make([]threshold, len(d.Rules))
 	for i, r := range d.Rules {
 		t := thresholdOf(r.When)
 		thresholds[i] = t
 		if Find(p.spec.Models, t.variable).GetLabel() != "" && !t.below && t.bound > 1 {
-			p.warn(conditions[i].node, "the rule never matches, because %s is a probability from 0 to 1", t.variable)
+			p.fail(conditions[i].node, "the rule never matches, because %s is a probability from 0 to 1", t.variable)
 			continue
 		}
 		for j, earlier := range d.Rules[:i] {
-			competes := !earlier.Shadow && earlier.Then != "" && r.Then != "" && earlier.Then != r.Then
+			competes := !r.Shadow && !earlier.Shadow && earlier.Then != "" && r.Then != "" && earlier.Then != r.Then
 			if competes && (earlier.When == "true" || earlier.When == r.When || thresholds[j].covers(t)) {
-				p.warn(conditions[i].node, "the rule never decides, because the rule %s matches first; move it above that",
-					earlier.Name)
+				p.fail(conditions[i].node, "the rule never decides, because the rule %s matches first; move it above that, "+
+					"or remove it", earlier.Name)
 				break
 			}
 		}

@@ -272,7 +272,6 @@ func TestSchemaRefusesMistakes(t *testing.T) {
 		{"store: declared", "store: none"},
 		{"owner: card", "owner:"},
 		{"otherwise: false", "otherwise: true"},
-		{"otherwise: false, ", ""},
 		{"key: visitor, ", ""},
 		{"ttl: 90d", "ttl: 90"},
 		{"ttl: 90d", "ttl: 2w"},

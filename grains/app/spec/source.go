@@ -95,7 +95,7 @@ func (p *parser) appSource(def pair) *appv1.SourceSpec {
 	}
 	p.routes(s, def.key, o)
 	p.warnOfMissingIDs(s, def.key)
-	p.warnOfSharedReferences(s, def.key)
+	p.checkSharedReferences(s, def.key)
 	return s
 }
 

@@ -27,8 +27,8 @@ func (p *parser) warnOfMissingIDs(s *appv1.SourceSpec, source *yaml.Node) {
 	}
 }
 
-// warnOfSharedReferences finds the events that would take a chargeback's reversal for a retry of that chargeback.
-func (p *parser) warnOfSharedReferences(s *appv1.SourceSpec, source *yaml.Node) {
+// checkSharedReferences refuses the events that would take a chargeback's reversal for a retry of that chargeback.
+func (p *parser) checkSharedReferences(s *appv1.SourceSpec, source *yaml.Node) {
 	for _, event := range p.spec.Events {
 		id := s.Id.GetPaths()
 		if event.Id != "" {
@@ -36,7 +36,7 @@ func (p *parser) warnOfSharedReferences(s *appv1.SourceSpec, source *yaml.Node) 
 		}
 		types := typesRoutedTo(s, event.Name)
 		if s.Verify == VerifyAdyen && len(types) > 1 && slices.Contains(id, adyenReference) {
-			p.warn(source, "the id of %s is pspReference, which %s and %s may share, so only the first would be stored; "+
+			p.fail(source, "the id of %s is pspReference, which %s and %s may share, so only the first would be stored; "+
 				"remove that id, because the source tells Adyen's messages apart", event.Name, types[0], types[1])
 		}
 	}

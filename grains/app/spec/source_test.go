@@ -81,7 +81,7 @@ sources: {s: {verify: %s, events: {A: refund, B: refund}}}`
 		{"", "stripe", "[] <nil>"},
 		{"", "standard", "add id: FIELD"},
 		{"store: declared", "adyen", "add a field with from: NotificationRequestItem.eventCode"},
-		{"id: ref", "adyen", "pspReference, which A and B may share"},
+		{"id: ref", "adyen", "[] line 8, column 11: the id of refund is pspReference, which A and B may share"},
 	} {
 		_, warnings, err := spec.Check(fmt.Sprintf(file, c.key, c.scheme), nil)
 		if got := fmt.Sprint(warnings, err); !strings.Contains(got, c.want) {

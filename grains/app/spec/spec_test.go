@@ -58,6 +58,7 @@ func parse(source string) (*appv1.Spec, []spec.Problem, error) {
 func readScript(_, path string) (string, error) {
 	text, found := map[string]string{"a.star": "def add(ctx, n, by = 1):\n  pass\ndef _own(ctx):\n  pass\n",
 		"counter.star": "def add(ctx, n): pass\ndef on_payment(ctx, event, decision): pass\n",
+		"helper.star":  "def fee(cents): pass\n",
 		"bad.star":     "\nX = y\n", "latin.star": "# \xe9\n", "long.star": strings.Repeat("#", 129<<10)}[path]
 	if !found {
 		return "", errors.New("no such file")

@@ -83,7 +83,7 @@ func (p *planner) decorate(i interpreter.InterpretableV2) (interpreter.Interpret
 		c.apply = arithmetic(name, strings.Contains(original.OverloadID(), "double"), c.apply, builtin)
 		c.divides = name == operators.Divide || name == operators.Modulo
 		if c.divides && isZero(constant) {
-			p.warn(last.ID(), "this divides by zero, so the result is null")
+			p.refuse(last.ID(), "this divides by zero, so the result would be null; change the divisor")
 		}
 	case name == operators.Negate:
 		c.apply = negation(builtin)
