@@ -77,7 +77,7 @@ func (r *rig) sellAndLabel(pick func(int) int, cards string, ids int) {
 		}
 		r.sendApart("charge", fmt.Sprintf(`{"sale":"%d","ref":"%d"}`, pick(ids), ids/2+pick(ids)))
 		more := []string{"", fmt.Sprint(`,"at":`, saleDay(pick(9))), fmt.Sprint(`,"imported":true,"at":`, saleDay(pick(9)))}
-		r.sendApart([]string{"fraud_label", "fraud_label", "failed_label"}[pick(3)],
+		r.storeLabel([]string{"fraud_label", "fraud_label", "failed_label"}[pick(3)],
 			fmt.Sprintf(`{"id":"%d","value":%t%s}`, pick(ids*3/2), pick(3) > 0, more[pick(3)]))
 	}
 }
@@ -174,7 +174,7 @@ func TestDecisionOfARecheckHasItsLabel(t *testing.T) {
 		testkit.Eventually(t, "the decisions", func() bool {
 			return len(r.querier().rows("SELECT 1 FROM a_sale_decisions")) == 2
 		})
-		r.sendApart("fraud_label", `{"id":"1"}`)
+		r.storeLabel("fraud_label", `{"id":"1"}`)
 		r.querier().wantTrainingLabels("true")
 	})
 }

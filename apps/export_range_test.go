@@ -55,7 +55,7 @@ func TestExportOfARangeLeavesALabelWithTheFirstEvent(t *testing.T) {
 		for _, day := range []int{1, 9} {
 			r.store("sale", true, fmt.Sprintf(`{"ref":1,"card":"%d","at":"2024-03-0%[1]dT12:00:00Z"}`, day))
 		}
-		r.store("fraud_label", true, `{"id":1}`)
+		r.storeLabel("fraud_label", `{"id":1}`)
 		r.wantRows("SELECT fraud FROM a_sale_features WHERE event_time > '2024-03-09'", "(NULL)")
 	})
 }

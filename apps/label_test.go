@@ -396,10 +396,8 @@ func TestDeletionErasesARepeatedIDFromTheOtherOwnersCase(t *testing.T) {
 				t.Errorf("the case's history has %q", record.Payload)
 			}
 		}
-		r.report(1)
+		r.wantAmbiguous("report", `{"sale":"1","fraud":false}`) // it may be about the erased sale
 		r.want("frauds", 1, "x")
-		r.sendAs("report", true, `{"sale":"1","fraud":false}`)
-		r.want("frauds", 0, "x")
 		if r.delete("card", "ada"); r.exists(app.CaseGrain(h.Key)) {
 			t.Error("the case has outlived both owners")
 		}

@@ -145,7 +145,7 @@ func TestPushdownEqualsPlainScan(t *testing.T) {
 					}
 					r.store(event, i == 0, events...)
 				}
-				r.store("fraud_label", false, `{"id":`+id()+`}`)
+				r.storeLabel("fraud_label", `{"id":`+id()+`}`)
 			}
 			fill()
 			outdated, past := r.querier(), r.Now().UnixMicro()

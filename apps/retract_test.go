@@ -210,8 +210,8 @@ func TestLabelsReachTheCorrectedRowThatPrecededTheUndo(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		r := newRig(t, 2, labelled("")+decides)
 		r.sendImported("bad", "sale", saleOf(1, "x", "ada", 5))
-		r.send(saleOf(1, "ada", "x", 5))
 		r.report(1)
+		r.send(saleOf(1, "ada", "x", 5))
 		r.undoAllPages("bad")
 		r.want("frauds", 0, "ada")
 		r.want("frauds", 1, "x")

@@ -75,6 +75,9 @@ func (d *delivery) commit(ctx context.Context, how Delivering) ([]actors.Result,
 	}
 	slices.SortFunc(d.steps, byPosition)
 	err := d.noteStored(ctx)
+	if err == nil {
+		err = d.rejectAmbiguous(ctx)
+	}
 	if err == nil && len(d.steps) > 0 {
 		err = d.run(ctx)
 	}

@@ -111,6 +111,9 @@ func (s *Service) prepare(ctx context.Context, req *appv1.SendEventsRequest, sen
 	if err == nil {
 		err = b.refuseExpired(ctx)
 	}
+	if err == nil {
+		err = b.checkLabelledIDs(ctx)
+	}
 	if err == nil && len(req.FalseLabels) > 0 {
 		err = b.offerRowLabels()
 	}

@@ -34,24 +34,30 @@ func (s *Service) anyLabelled(ctx context.Context, cases []string) (bool, error)
 	return slices.ContainsFunc(responses, (*pb.Verdict).GetApplied), err
 }
 
-// peekCases runs a method on all the shards of some cases at once.
+// peekCases is [peekCasesOnce] after a commit, when an unavailable shard is worth waiting for.
 func peekCases[Res any](ctx context.Context, s *Service, m shardcall.Method[pb.InspectRequest, Res], cases []string,
 ) (responses []*Res, _ error) {
-	err := s.Barrier.Poll(ctx, func() (_ bool, failed error) {
-		var waits []func(context.Context) (*Res, error)
-		for _, g := range s.Grains.GroupByShard(app.CaseKind, cases) {
-			for keys := range slices.Chunk(g.Keys, shardcall.PeekKeys) {
-				waits = append(waits, m.Start(s.Grains.Caller, g.Shard, &pb.InspectRequest{Keys: keys}))
-			}
-		}
-		responses = nil
-		for _, wait := range waits {
-			res, err := wait(ctx)
-			responses, failed = append(responses, res), cmp.Or(failed, err)
-		}
-		return true, failed
+	err := s.Barrier.Poll(ctx, func() (_ bool, err error) {
+		responses, err = peekCasesOnce(ctx, s, m, cases)
+		return true, err
 	})
 	return responses, err
+}
+
+// peekCasesOnce runs a method on all the shards of some cases at once.
+func peekCasesOnce[Res any](ctx context.Context, s *Service, m shardcall.Method[pb.InspectRequest, Res], cases []string,
+) (responses []*Res, failed error) {
+	var waits []func(context.Context) (*Res, error)
+	for _, g := range s.Grains.GroupByShard(app.CaseKind, cases) {
+		for keys := range slices.Chunk(g.Keys, shardcall.PeekKeys) {
+			waits = append(waits, m.Start(s.Grains.Caller, g.Shard, &pb.InspectRequest{Keys: keys}))
+		}
+	}
+	for _, wait := range waits {
+		res, err := wait(ctx)
+		responses, failed = append(responses, res), cmp.Or(failed, err)
+	}
+	return responses, failed
 }
 
 // ownersMethod returns the keys of the owners to which some cases may have sent marks.

@@ -222,13 +222,13 @@ func TestTimelineOfACase(t *testing.T) {
 	d.Apply(failing)
 	d.Send("payment", payment("a", 1, "ada", "x", 100))
 	d.await("a:open")
-	d.Send("payment", payment("a", 0, "bob", "x", 100)) // a repeated id
-	cases := d.await("a:open a:open")
 	d.Send("refund", `{"payment":"a","at":1000000050,"cents":70}`, `{"payment":"a","at":1000000040,"cents":30}`)
 	d.Send("fraud_label", `{"id":"a","at":1000000045}`)
 	d.answer("a", 20, true)
 	d.answer("a", 10, false)
 	d.answer("a", 11, false)
+	d.Send("payment", payment("a", 0, "bob", "x", 100)) // a repeated id
+	cases := d.await("a:fraud a:open")
 	const want = "10 failed=true 0, 20 failed=false 0, 40 refunded=true 30, 45 fraud=true 0, 50 refunded=true 40"
 	testkit.SucceedsSoon(t, func() error {
 		res, err := d.GetCase(t.Context(), &pb.GetCaseRequest{Name: cases[0].Name})

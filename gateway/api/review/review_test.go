@@ -226,11 +226,11 @@ func TestRepeatedIDHasItsOwnCase(t *testing.T) {
 	d := start(t)
 	d.Apply(labelled)
 	d.Send("payment", payment("a", 1, "ada", "x", 100))
+	d.Send("refund_label", `{"id":"a"}`)
 	d.Send("payment", payment("a", 2, "bob", "x", 100), payment("a", 1, "ada", "x", 100))
 	d.mark(d.await("a:open a:open")[0], fraudulent)
-	d.Send("refund_label", `{"id":"a"}`) // follows any label that the mark has sent
-	d.awaitLabels("a", "refund=true")
 	d.await("a:fraud:anonymous a:open")
+	d.awaitLabels("a", "refund=true")
 
 	for _, step := range [][3]string{{"device", "x", "a:fraud:anonymous a:open"}, {"card", "ada", "a:fraud:anonymous"},
 		{"card", "bob", ""}} {

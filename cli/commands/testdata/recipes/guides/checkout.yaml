@@ -27,8 +27,8 @@ The app:
       - {send: payment, with: {id: p1, card: ada, cents: 1}}
       - {send: payment, with: {id: p1, card: ada, cents: 2}, expect: {refused: true}}
       - {send: payment, with: {id: p1, card: bob, cents: 2}, expect: {outcome: approve}}
-      - {send: failed_label, with: {id: p1}}
-      - {get: card, key: ada, expect: {features: {spent: 0}}}
+      - {send: failed_label, with: {id: p1}, expect: {refused: true}}
+      - {get: card, key: ada, expect: {features: {spent: 1}}}
       - {get: card, key: bob, expect: {features: {spent: 2}}}
     a late payment counts both sides of its time:
       - {send: payment, with: {id: p$n, card: ada, cents: 60000}, repeat: 2, every: 40h, expect: {outcome: approve}}
