@@ -99,9 +99,9 @@ func TestLabelTakesItsTimeFromTheMemberTime(t *testing.T) {
 		if !strings.Contains(fmt.Sprint(err), "events[0].time") {
 			t.Errorf("an invalid time gave %v", err)
 		}
-		res, err := send(`"value":true,"timestamp":5`)
-		if err != nil || len(res.Warnings) != 1 {
-			t.Errorf("an unread time gave %v, %v", res, err)
+		_, err = send(`"value":true,"timestamp":5`)
+		if !strings.Contains(fmt.Sprint(err), `"timestamp" is not read`) {
+			t.Errorf("an unread time gave %v", err)
 		}
 	})
 }

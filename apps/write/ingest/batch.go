@@ -141,8 +141,9 @@ func (b *Batch) Add(ctx context.Context, events []string, fallbackID func(int) s
 	var stored []bool // looked up at the first fault
 	for i, sent := range events {
 		sent = auth.RedactKeys(sent) // some senders repeat their credential in the body
-		json := b.withLabelTime(sent)
+		json, unreadTime := b.withLabelTime(sent)
 		declared, row, fault := b.check(json)
+		fault = cmp.Or(fault, unreadTime)
 		if fault != nil && fault.Field == spec.LabelTimeField && json != sent {
 			fault.Field = plan.LabelTimeAlias
 		}
@@ -171,15 +172,11 @@ func (b *Batch) Add(ctx context.Context, events []string, fallbackID func(int) s
 }
 
 // withLabelTime leaves the rows of a file as they are, because an import chooses the column of the time.
-func (b *Batch) withLabelTime(json string) string {
+func (b *Batch) withLabelTime(json string) (string, *plan.FieldError) {
 	if b.request.GetFromFile() {
-		return json
+		return json, nil
 	}
-	json, warning := b.declared.WithLabelTime(json)
-	if warning != "" && b.warnings == nil {
-		b.warnings = []string{warning}
-	}
-	return json
+	return b.declared.WithLabelTime(json)
 }
 
 // warnOfNulls finds an update of a record that seems to clear a value, and does not.

@@ -112,7 +112,8 @@ func (b *Batch) original(ctx context.Context, e actors.Event, seq uint64) (_ act
 // equal compares a sent event with one that may have been stored before store: declared was set, with an API key, or
 // with a label's time under its other name.
 func (b *Batch) equal(sent, stored string) bool {
-	return b.equalIn(b.routed, sent, b.storedText(b.withLabelTime(auth.RedactKeys(stored))))
+	stored, _ = b.withLabelTime(auth.RedactKeys(stored))
+	return b.equalIn(b.routed, sent, b.storedText(stored))
 }
 
 func (b *Batch) equalIn(version *plan.Event, sent, stored string) bool {

@@ -1,7 +1,6 @@
 package plan
 
 import (
-	"fmt"
 	"regexp"
 	"strconv"
 
@@ -21,10 +20,10 @@ var timeName = regexp.MustCompile(
 	`(?i:(^|[_-])(at|time|timestamp|datetime|date|ts|created|epoch))$|[a-z](At|Time|Date|Timestamp)$`)
 
 // WithLabelTime returns a new event as it is stored, which for a label has at in place of time. If the label then has
-// no time, it warns of another member that seems to have one. That may be the labelled event's, so it is not read.
-func (e *Event) WithLabelTime(text string) (stored, warning string) {
+// no time, another member that seems to have one is a fault. It is not read, because it may be the labelled event's.
+func (e *Event) WithLabelTime(text string) (stored string, fault *FieldError) {
 	if !e.Implicit || len(e.Gives) == 0 || gjson.Get(text, spec.LabelTimeField).String() != "" {
-		return text, ""
+		return text, nil
 	}
 	labelled := spec.Find(e.file.Events, e.Gives[0].Event)
 	stored = text
@@ -33,13 +32,14 @@ func (e *Event) WithLabelTime(text string) (stored, warning string) {
 		case value.String() == "":
 		case key.Str == LabelTimeAlias && !gjson.Get(text, spec.LabelTimeField).Exists():
 			stored = text[:key.Index] + strconv.Quote(spec.LabelTimeField) + text[key.Index+len(key.Raw):]
-			warning = ""
+			fault = nil
 			return false
+		case e.file.Defaults == 0: // the version has accepted such labels
 		case key.Str == labelled.Time && spec.Index(e.Fields, key.Str) < 0, timeName.MatchString(key.Str):
-			warning = fmt.Sprintf("the member %q of %s is not read, so the label counts from its arrival; give its time as %s",
-				excerpt.Of(key.Str), e.Name, spec.LabelTimeField)
+			fault = fieldError(spec.LabelTimeField, "is missing, and the member %q is not read in its place; send the "+
+				"label's time as %s, or remove that member to count it from its arrival", excerpt.Of(key.Str), spec.LabelTimeField)
 		}
 		return true
 	})
-	return stored, warning
+	return stored, fault
 }

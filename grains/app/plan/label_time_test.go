@@ -2,6 +2,7 @@ package plan_test
 
 import (
 	"encoding/json"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -39,18 +40,18 @@ func TestLabelTimeUnderAnotherName(t *testing.T) {
 		{`{"reportedAt":5}`, "", "reportedAt"},
 		{`{"paid":5}`, "", "paid"},
 	} {
-		stored, warning := v.Event("fraud_label").WithLabelTime(c.sent)
+		stored, fault := v.Event("fraud_label").WithLabelTime(c.sent)
 		if c.stored == "" {
 			c.stored = c.sent
 		}
-		_, quoted, _ := strings.Cut(warning, `"`)
+		_, quoted, _ := strings.Cut(fmt.Sprint(fault), `"`)
 		unread, _, _ := strings.Cut(quoted, `"`)
 		if stored != c.stored || unread != c.unread {
-			t.Errorf("%s: got %s and the warning %q", c.sent, stored, warning)
+			t.Errorf("%s: got %s and the fault %v", c.sent, stored, fault)
 		}
 	}
-	if stored, warning := v.Event("pay").WithLabelTime(`{"time":5}`); stored+warning != `{"time":5}` {
-		t.Errorf("a declared event became %s, with the warning %q", stored, warning)
+	if stored, fault := v.Event("pay").WithLabelTime(`{"time":5}`); stored != `{"time":5}` || fault != nil {
+		t.Errorf("a declared event became %s, with the fault %v", stored, fault)
 	}
 }
 
