@@ -275,11 +275,11 @@ func TestErasureFollowsANewKey(t *testing.T) {
 func TestErasureTakesTheChargebacksOfItsSales(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		r := newLabelRig(t, 2, byCard.file())
-		r.buy(3, "bob", "2")
-		for id := 1; id <= 3; id++ {
-			r.buy(id, "ada", "1")
-			r.chargeBack(id)
+		for id, user := range []string{"ada", "ada", "bob"} {
+			r.buy(id+1, user, fmt.Sprint(1+id/2))
+			r.chargeBack(id + 1)
 		}
+		r.buy(3, "ada", "1")
 		res := r.erase("user", "ada")
 		if res.Remaining != nil || !slices.Equal(res.CopiedBy, []string{"shop.previous"}) {
 			t.Errorf("got %v", res)

@@ -11,10 +11,10 @@ func label() node {
 		"running":   flag().doc("Each amount is the total so far, and the latest wins. By default, amounts add up."),
 		"where":     text().doc("A CEL condition on the event named under by. Other events say nothing about the label."),
 		"value":     text().doc("A CEL condition on the event named under by. The default is true."),
-		"otherwise": enum(false).doc("An unlabelled event counts as false once it is old enough to have been reported."),
+		"otherwise": enum(false, spec.OtherwiseUnknown).doc("What an old unlabelled event is. For a learnt label, false."),
 		"unless":    reference().doc("Another label, such as failed. While it is true, the event does not mature."),
 		"after":     duration().doc("The age at which an unlabelled event counts as false. The default is 14d."),
-	}, "of").with("dependencies", needs{"value": {"by"}, "where": {"by"}, "after": {"otherwise"}})
+	}, "of").with("dependencies", needs{"value": {"by"}, "where": {"by"}})
 }
 
 func model() node {

@@ -170,7 +170,6 @@ func (p *parser) rules(d *appv1.DecideSpec, nodes []*yaml.Node) {
 		p.stops(d, p.decideOptions[d.Name])
 		p.checkNewKeys(d, conditions)
 		p.implyDemands(d, conditions)
-		p.checkHoldout(d, conditions)
 		p.checkOutcomes(d, thens)
 		p.checkReach(d, conditions)
 	}

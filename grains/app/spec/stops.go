@@ -44,19 +44,3 @@ func (p *parser) stops(d *appv1.DecideSpec, o map[string]*yaml.Node) {
 		p.fail(o["holdout"], "holdout cannot let an event through, because otherwise is the stop %s; remove it", d.Otherwise)
 	}
 }
-
-// checkHoldout takes the condition of each rule.
-func (p *parser) checkHoldout(d *appv1.DecideSpec, conditions []expression) {
-	first, models := len(p.variables[d.Name]), len(ModelVariables(p.spec, d.Name))
-	isScore := func(variable int) bool { return variable >= first && variable < first+models }
-	for i, r := range d.Rules {
-		mayStop := Stops(d, r.Then) || r.Then == ""
-		if mayStop && slices.ContainsFunc(conditions[i].Uses, isScore) {
-			return
-		}
-	}
-	if d.Holdout > 0 {
-		p.warn(p.decideOptions[d.Name]["holdout"], "holdout has no effect, because no rule with a model's score has an "+
-			"outcome that stops the event; list that outcome under stops")
-	}
-}
