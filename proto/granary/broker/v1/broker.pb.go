@@ -931,7 +931,7 @@ type Subscription struct {
 	Gaps uint64 `protobuf:"varint,14,opt,name=gaps,proto3" json:"gaps,omitempty"`
 	// Last index of the latest such segment, by shard.
 	LastGap map[uint64]uint64 `protobuf:"bytes,15,rep,name=last_gap,json=lastGap,proto3" json:"last_gap,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	// Messages skipped since creation because the filter failed.
+	// Messages on which the filter has failed since creation.
 	FilterFailures uint64 `protobuf:"varint,16,opt,name=filter_failures,json=filterFailures,proto3" json:"filter_failures,omitempty"`
 	// The latest such failure.
 	FilterError string `protobuf:"bytes,17,opt,name=filter_error,json=filterError,proto3" json:"filter_error,omitempty"`

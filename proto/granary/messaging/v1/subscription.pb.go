@@ -461,12 +461,11 @@ type SubscriptionStatus struct {
 	Stalled []*StalledShard `protobuf:"bytes,12,rep,name=stalled,proto3" json:"stalled,omitempty"`
 	// Abandoned segments that were skipped since creation. They may have held messages.
 	Gaps uint64 `protobuf:"varint,13,opt,name=gaps,proto3" json:"gaps,omitempty"`
-	// Messages that were skipped since creation because the filter failed on them, such as on a missing field.
+	// Messages on which the filter has failed since creation, such as on a missing field. They are dead letters.
 	FilterFailures uint64 `protobuf:"varint,14,opt,name=filter_failures,json=filterFailures,proto3" json:"filter_failures,omitempty"`
 	// The latest such error. It is also the last_error if no attempt has failed.
 	FilterError string `protobuf:"bytes,15,opt,name=filter_error,json=filterError,proto3" json:"filter_error,omitempty"`
-	// Messages that a kind got as an empty event because no field matched, or without a value that did not fit its field.
-	// They are part of acked.
+	// Messages that did not fit a kind's event before release 0.9.0. Such a message is now a dead letter.
 	Mismatches uint64 `protobuf:"varint,16,opt,name=mismatches,proto3" json:"mismatches,omitempty"`
 	// The cause of the latest. It is also the last_error if there is no other.
 	Mismatch      string `protobuf:"bytes,17,opt,name=mismatch,proto3" json:"mismatch,omitempty"`
@@ -755,7 +754,7 @@ type CreateSubscriptionResponse struct {
 	Paused bool `protobuf:"varint,4,opt,name=paused,proto3" json:"paused,omitempty"`
 	// True if decisions get their features.
 	Features bool `protobuf:"varint,5,opt,name=features,proto3" json:"features,omitempty"`
-	// Likely mistakes, such as an event type that has no field in common with the stream's messages.
+	// Always empty.
 	Warnings []string `protobuf:"bytes,6,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// True if max_silence is set and applies.
 	MaxSilenceApplies bool `protobuf:"varint,7,opt,name=max_silence_applies,json=maxSilenceApplies,proto3" json:"max_silence_applies,omitempty"`
