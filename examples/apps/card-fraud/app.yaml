@@ -10,7 +10,7 @@ events:
   chargeback: {fields: {payment: string}}
 
 labels:
-  fraud: {of: payment, by: chargeback.payment, otherwise: false, after: 3d}
+  fraud: {of: payment, by: chargeback.payment, after: 3d}
 
 entities:
   card:

@@ -88,9 +88,9 @@ derive:
   known: has(item.catalog_delisted) || !has(shop.first_record)
 
 labels:
-  clicked: {of: home, by: click.list, item: click.item, otherwise: false, after: 30m}
-  similar_clicked: {of: similar, by: similar_click.list, item: similar_click.item, otherwise: false, after: 30m}
-  cart_clicked: {of: cart, by: cart_click.list, item: cart_click.item, otherwise: false, after: 30m}
+  clicked: {of: home, by: click.list, item: click.item, after: 30m}
+  similar_clicked: {of: similar, by: similar_click.list, item: similar_click.item, after: 30m}
+  cart_clicked: {of: cart, by: cart_click.list, item: cart_click.item, after: 30m}
   refunded: {of: order, by: refund.order}  # erasing a buyer then erases their refunds
 
 models:

@@ -29,7 +29,7 @@ events:
       id: {type: string, required: true}
       at: time
       customer: string  # for a guest, the id of the session
-      card: string  # Stripe's fingerprint
+      card: {type: string, required: false}  # Stripe's fingerprint; some payment methods have none
       device: string
       cents: {type: int, required: true}  # in the currency's minor unit
       currency: string
@@ -87,9 +87,7 @@ labels:
       reason in ['unrecognized', 'debit_not_authorized'] && status in ['lost', 'won'] ||
       has(earlier) && earlier == 'fraudulent' && !(reason in ['unrecognized', 'debit_not_authorized'])
     value: "!(has(status) && status == 'won' || has(earlier) && earlier == 'fraudulent')"
-    otherwise: false
-    after: 60d
-    unless: failed  # a failed payment cannot be disputed, so it does not count as genuine, and its case closes
+    after: 60d  # a payment without a report then counts as genuine, unless it failed
 
 entities:
   customer:
@@ -97,7 +95,7 @@ entities:
     features:
       orders: {count: payment, over: 30d, outcome: [approve, review], unless: failed}
       cards: {distinct: payment.card, over: 1d}
-      device: {last: payment.device, ahead: 0s}
+      device: {last: payment.device}
       failures: {count: failed, over: 1d}
       stolen: {count: stolen, over: 7d}
   card:

@@ -10,7 +10,7 @@ events:
   report: {fields: {login: string, was_me: bool}}  # the user's answer to "Was this you?"
 
 labels:
-  takeover: {of: login, by: report.login, value: "!was_me", otherwise: false, after: 3d}
+  takeover: {of: login, by: report.login, value: "!was_me", after: 3d}
 
 entities:
   user:
@@ -48,16 +48,16 @@ decide:
 
 tests:  # granary app test app.yaml
   a new device is challenged only abroad:
-    - {send: login, with: {user: ada, device: phone, country: SE, password_ok: true}, expect: {outcome: allow}}
-    - {send: login, with: {user: ada, device: laptop, country: SE, password_ok: true}, expect: {outcome: allow}}
-    - {send: login, with: {user: ada, device: phone, country: BR, password_ok: true}, expect: {outcome: allow}}
-    - {send: login, with: {user: ada, device: tablet, country: BR, password_ok: true}, expect: {outcome: challenge}}
+    - {send: login, with: {user: ada, ip: a, device: phone, country: SE, password_ok: true}, expect: {outcome: allow}}
+    - {send: login, with: {user: ada, ip: a, device: laptop, country: SE, password_ok: true}, expect: {outcome: allow}}
+    - {send: login, with: {user: ada, ip: a, device: phone, country: BR, password_ok: true}, expect: {outcome: allow}}
+    - {send: login, with: {user: ada, ip: a, device: tablet, country: BR, password_ok: true}, expect: {outcome: challenge}}
   five wrong passwords lock a user out for 15 minutes:
-    - {send: login, with: {user: ada, password_ok: false}, repeat: 5, expect: {outcome: allow}}
-    - {send: login, with: {user: ada, password_ok: true}, expect: {outcome: deny, rule: guessing}}
-    - {send: login, with: {user: ada, password_ok: true}, after: 15m, expect: {outcome: allow}}
+    - {send: login, with: {user: ada, ip: a, password_ok: false}, repeat: 5, expect: {outcome: allow}}
+    - {send: login, with: {user: ada, ip: a, password_ok: true}, expect: {outcome: deny, rule: guessing}}
+    - {send: login, with: {user: ada, ip: a, password_ok: true}, after: 15m, expect: {outcome: allow}}
   the eleventh user from one address is denied:
-    - {send: login, with: {user: u$n, ip: 203.0.113.7}, repeat: 10, expect: {outcome: allow}}
-    - {send: login, with: {user: ada, ip: 203.0.113.7}, expect: {outcome: deny, rule: stuffing}}
+    - {send: login, with: {user: u$n, ip: 203.0.113.7, password_ok: false}, repeat: 10, expect: {outcome: allow}}
+    - {send: login, with: {user: ada, ip: 203.0.113.7, password_ok: false}, expect: {outcome: deny, rule: stuffing}}
   the model does not decide yet:
-    - {send: login, with: {user: ada}, scores: {risk: 0.9}, expect: {outcome: allow, shadow: challenge}}
+    - {send: login, with: {user: ada, ip: a, password_ok: true}, scores: {risk: 0.9}, expect: {outcome: allow, shadow: challenge}}
