@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/granary-dev/granary/apps/write/ingest"
 	"github.com/granary-dev/granary/grains/app"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
@@ -51,6 +52,21 @@ func TestPlainLimitHoldsAgainstLateAndConcurrentPayments(t *testing.T) {
 		wg.Wait()
 		if approved.Load() != 10 {
 			t.Errorf("%d payments are approved, want 10", approved.Load())
+		}
+	})
+}
+
+func TestVeryLatePaymentIsLimitedAtAGatewayThatHasSeenNoNewerOne(t *testing.T) {
+	const late = 240 * time.Hour
+	inBubble(t, func(t *testing.T) {
+		r := newLabelRig(t, 4, plainLimit)
+		r.sendAs("pay", true, plainPayment("first", "ada", late, 1000))
+		r.sendAs("pay", true, plainPayment("newest", "ada", 0, 0))
+		r.Ingest = &ingest.Service{Grains: r.Grains, Apps: r.Registry, Barrier: r.Barrier, Locate: r.Locate, Lists: r.Lists}
+		r.settles = false // only the first old event in a second has its keys read in advance
+		r.sendAs("pay", false, strings.Replace(plainPayment("other", "bob", late, 1), `"x"`, `"y"`, 1))
+		if d := r.sendAs("pay", false, plainPayment("second", "eve", late, 1)).Decisions[0]; d.Rule != "limit" {
+			t.Errorf("got %v", d)
 		}
 	})
 }

@@ -13,6 +13,7 @@ var fixedLives = []struct {
 	without  string
 	checksum uint32
 }{
+	{"an overdue timer that an apply restores calls its actor", 527472491, "", 0x87ddc255},
 	{"a retracted failure stays out after two edits", 3674, "punctual,time/,checkout/,amounts/,actors/", 0x3ff47a4b},
 	{"a retraction outlives its owner", 163, "time/,checkout/,amounts/,actors/", 0x7aa015ce},
 	{"a corrected path backfills the label", 6, "time/,checkout/,amounts/,actors/", 0xb90d83ff},

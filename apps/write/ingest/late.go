@@ -105,7 +105,7 @@ func (b *Batch) mayHaveLateEvent(events []actors.Event) bool {
 		return false
 	}
 	mayPassLimit := func(t *plan.Target) bool { return replaysLimit(t, first, b.started) }
-	if b.attempts != nil && slices.ContainsFunc(b.routed.Targets, mayPassLimit) {
+	if b.attempts != nil && b.attempts.replays && slices.ContainsFunc(b.routed.Targets, mayPassLimit) {
 		return true
 	}
 	allowed := b.allowedLateness()

@@ -9,6 +9,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/apps/registry/capability"
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/grains/app/eval"
 	"github.com/granary-dev/granary/grains/app/plan"
@@ -33,6 +34,9 @@ type attempts struct {
 	// fruitless counts the attempts since one of them got its result.
 	fruitless int
 	nonce     uint64
+	// replays says that the keys of old events are read first. Most old events, as of a backlog, are in order and need no
+	// replay, so that starts only once an owner has postponed one.
+	replays bool
 }
 
 // Pipeline implements [Request].
@@ -42,10 +46,14 @@ func (b *Batch) mayBePostponed() bool {
 	if b.request == nil || b.pipelined || b.isLoad() || b.routed.Decider == nil {
 		return false
 	}
-	isOld := func(e actors.Event) bool { return e.Time != 0 && b.started-e.Time/1000 > plan.MaxAhead.Microseconds() }
-	mayReplayLimit := slices.ContainsFunc(b.events, isOld) &&
-		slices.ContainsFunc(b.routed.Targets, (*plan.Target).HasGuard)
-	return mayReplayLimit || b.routed.MayBeContested()
+	return b.routed.MayBeContested() || slices.ContainsFunc(b.events, b.mayReplayLimit)
+}
+
+// mayReplayLimit reports whether an event has a limit, and is so old that its features may come from history.
+func (b *Batch) mayReplayLimit(e actors.Event) bool {
+	age := b.started - e.Time/1000
+	return e.Time != 0 && age > plan.MaxAhead.Microseconds() &&
+		slices.ContainsFunc(b.routed.Targets, (*plan.Target).HasGuard) && age > b.allowedLateness()
 }
 
 // replaysLimit reports whether a key whose latest event time is newest may have dropped the window of a limit.
@@ -61,7 +69,8 @@ func replaysLimit(t *plan.Target, at, newest int64) bool {
 // startAttempt starts one commit of the first waiting events.
 func (b *Batch) startAttempt(ctx context.Context) {
 	if b.attempts == nil {
-		b.attempts = &attempts{waiting: b.indexes(), nonce: rand.Uint64()}
+		b.attempts = &attempts{waiting: b.indexes(), nonce: rand.Uint64(),
+			replays: !capability.Active(b.service.Grains.Catalog)} // an owner of 0.8.0 does not ask for it
 	}
 	a := b.attempts
 	events := make([]actors.Event, min(len(a.waiting), b.commitSize()))
@@ -76,6 +85,7 @@ func (b *Batch) startAttempt(ctx context.Context) {
 	b.running, b.finished = a.waiting[:len(events)], 0
 	for n, i := range b.running {
 		attempt := a.of(b.nonceOf(i, a))
+		attempt.Unreplayed = !a.replays && b.mayReplayLimit(events[n])
 		data, _ := (&pb.Event{Attempt: attempt}).MarshalVT() // it cannot fail
 		events[n].Message.(*pb.Event).Attempt = attempt
 		events[n].Transient = slices.Concat(events[n].Transient, data)
@@ -123,6 +133,7 @@ func (b *Batch) finishAttempts(ctx context.Context) {
 			return
 		}
 		a.count(len(postponed), sent)
+		a.replays = a.replays || len(postponed) > 0
 		if a.fruitless > maxFruitless { // the owners wait for no decision, so the event must be checked again
 			b.err = answer.Outcome(actors.Unavailable, "the event's owner has another version of the app; send it again")
 			return

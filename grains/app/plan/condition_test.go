@@ -59,7 +59,7 @@ decide:
 
 func TestDerivedTextsAreBoundedTogether(t *testing.T) {
 	const maxBytes = 4 << 20
-	for _, format := range []string{"d%[1]d + d%[1]d", "text + '%[1]d'", "d%[1]d"} {
+	for _, format := range []string{"'size(text) > 9 ? d%[1]d + d%[1]d : text'", "text + '%[1]d'", "d%[1]d"} {
 		derive := "derive:\n  d0: text\n"
 		for i := range 255 {
 			derive += fmt.Sprintf("  d%d: %s\n", i+1, fmt.Sprintf(format, i))

@@ -20,10 +20,10 @@ events:
     fields:
       sender: string
       receiver: string
-      cents: int
+      cents: {type: int, required: false}
       email: string
-      tags: [string]
-      items: [{sku: {type: string, from: product.id, required: true}, n: int}]
+      tags: {type: [string], required: false}
+      items: {type: [{sku: {type: string, from: product.id, required: true}, n: int}], required: false}
       lower: {type: string, value: email.lowerAscii()}
       domain: {type: string, value: "lower.split('@')[1]"}
       twice: {type: int, value: cents * 2}

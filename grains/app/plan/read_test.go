@@ -99,15 +99,20 @@ func TestOtherSpellings(t *testing.T) {
 
 func TestOnlyEdition2TrimsText(t *testing.T) {
 	const text = `{"card":" c ","cents":1,"op":""}`
-	for edition, want := range map[string]Row{"1": {" c ", int64(1), nil, nil, ""}, "2": {"c", int64(1), nil, nil, nil}} {
-		v := compileText(t, strings.Replace(nested, "edition: 2", "edition: "+edition, 1))
+	for edition, want := range map[uint32]Row{1: {" c ", int64(1), nil, nil, ""}, 2: {"c", int64(1), nil, nil, nil}} {
+		stored := resolve(t, &pb.App{}, nested).Version
+		stored.Spec.Edition = edition
+		v, err := Compile(stored)
+		if err != nil {
+			t.Fatal(err)
+		}
 		got := v.Event("e").Read(text)
 		if !reflect.DeepEqual(got, want) {
-			t.Errorf("edition %s: got %q, want %q", edition, got, want)
+			t.Errorf("edition %d: got %q, want %q", edition, got, want)
 		}
 		parse, _ := v.ListKeyParser("card")
 		if key, _ := parse(" c "); key != want[0] {
-			t.Errorf("edition %s: the listed key %q matches no event", edition, key)
+			t.Errorf("edition %d: the listed key %q matches no event", edition, key)
 		}
 	}
 }

@@ -85,7 +85,8 @@ func TestItemsWithoutAValueGainNothingFromTheirKeys(t *testing.T) {
 
 func TestIndexTakesTheConditionsOnTheItemAlone(t *testing.T) {
 	r := rankerWith(t, `from: {current: item.price},
-  where: "item.price > 0 && (item.price < shelf.cap && (item.price < 5 || item.price > 9)) && source.score > 0.0"`)
+  where: "item.price > 0 && (has(shelf.cap) && item.price < shelf.cap &&
+    (item.price < 5 || item.price > 9)) && source.score > 0.0"`)
 	x, err := NewIndexer(r.From[0].Index.Definition)
 	if err != nil || !slices.Equal(x.Conditions, []string{"item.price > 0", "item.price < 5 || item.price > 9"}) {
 		t.Errorf("got %v, %v", x, err)

@@ -134,13 +134,12 @@ func (p *parser) methods(a *appv1.ActorSpec, n *yaml.Node) {
 	a.Methods = slices.DeleteFunc(program.Signatures(), func(m *appv1.ActorMethod) bool { return !script.Public(m.Name) })
 }
 
-// checkListeners refuses a listener that no event would call.
+// checkListeners only warns of a listener that no event calls, because it may serve the calls that are in flight.
 func (p *parser) checkListeners(a *appv1.ActorSpec, program *script.Program, n *yaml.Node) {
 	for _, m := range program.Signatures() {
 		event, isListener := strings.CutPrefix(m.Name, script.ListenerPrefix)
 		if isListener && Find(p.spec.Events, event) != nil && Find(a.Events, event) == nil {
-			p.fail(n, "no event calls %s; remove it, or add %s to the events of %s with the field that is its key", m.Name,
-				event, a.Name)
+			p.warn(n, "no event calls %s; add %s to the events of %s, with the field that is its key", m.Name, event, a.Name)
 		}
 	}
 }

@@ -3,7 +3,6 @@ package spec
 import (
 	"cmp"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -152,10 +151,12 @@ func (p *parser) file(root *yaml.Node) {
 
 // checkEdition accepts the line that files of release 0.8.0 have.
 func (p *parser) checkEdition(n *yaml.Node) {
-	if n != nil && p.text(n, "edition") != strconv.Itoa(edition) {
-		p.fail(n, "edition 1 is no longer supported, and there is no edition after 2; remove this line, write int(a / b) "+
-			"for a quotient that truncates, and test a count instead of has() on a sum")
+	if n != nil && n.Value == "1" {
+		p.fail(n, "edition 1 is no longer supported; remove this line, write int(a / b) for a quotient that truncates, and "+
+			"test a count instead of has() on a sum")
+		return
 	}
+	p.number(n, "edition", edition, edition, true)
 }
 
 // checkSections allows a file of actors alone.

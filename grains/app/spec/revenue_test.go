@@ -57,9 +57,9 @@ func TestWhereThatEmptiesNewVisitorsLists(t *testing.T) {
 		"!has(visitor.banned) || !(item in visitor.banned)": false,
 		"has(visitor.banned) && item in visitor.banned":     false,
 	} {
-		_, warnings, err := parse(fmt.Sprintf(shopWithOrders, "where: '"+where+"'"))
-		if err != nil || strings.Contains(fmt.Sprint(warnings), "visitor.banned is null") != want {
-			t.Errorf("%s: got %v, %v", where, warnings, err)
+		_, _, err := parse(fmt.Sprintf(shopWithOrders, "where: '"+where+"'"))
+		if (err != nil) != want || want && !strings.Contains(err.Error(), "visitor.banned is null") {
+			t.Errorf("%s: got %v", where, err)
 		}
 	}
 }

@@ -120,23 +120,25 @@ func TestWarnings(t *testing.T) {
 }
 
 func TestWarningsStayReadable(t *testing.T) {
-	_, warnings, _ := parse(card + repeat(50, "      f%d: {sum: payment.cents}\n") + "decide:\n  payment:\n    rules:\n" +
-		repeat(50, "      - {name: r%d, when: card.f%[1]d > 5, then: decline}\n"))
+	_, warnings, err := parse(card + repeat(50, "      f%d: {max: payment.cents}\n") +
+		"decide:\n  payment:\n    rules:\n" +
+		repeat(10, "      - {name: s%d, when: card.f1 == %[1]d, then: decline}\n") +
+		repeat(50, "      - {name: r%d, when: card.f%[1]d > 50, then: decline}\n"))
 	text := spec.Problems(warnings).Error()
-	if len(warnings) != 21 || !strings.Contains(text, "(also on lines 10, 11, 12, 13, 14, 15, 16, 17 and 41 more)") ||
-		!strings.HasSuffix(text, ": 33 more warnings start here") {
-		t.Error(text)
+	if len(warnings) != 21 || !strings.Contains(text, "(also on lines 63, 64, 65, 66, 67, 68, 69, 70 and 2 more)") ||
+		!strings.HasSuffix(text, ": 30 more warnings start here") {
+		t.Error(text, err)
 	}
 }
 
-func TestGrowingTextsWarn(t *testing.T) {
-	source := "edition: 2\n" + prefixes["derive"] + "  d0: type\n"
+func TestGrowingTextsAreRefused(t *testing.T) {
+	source := prefixes["derive"] + "  d0: type\n"
 	for i := range 30 {
 		source += fmt.Sprintf("  d%d: d%d + d%[2]d\n", i+1, i)
 	}
-	_, warnings, err := parse(source)
-	if len(warnings) != 1 || !strings.Contains(warnings[0].Message, "even if each text has one character") {
-		t.Errorf("got %v, %v", warnings, err)
+	_, _, err := parse(source)
+	if !strings.Contains(fmt.Sprint(err), "even if each text has one character") {
+		t.Errorf("got %v", err)
 	}
 }
 

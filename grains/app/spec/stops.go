@@ -33,6 +33,10 @@ func (p *parser) stops(d *appv1.DecideSpec, o map[string]*yaml.Node) {
 		d.Stops = append(d.Stops, p.knownOutcome(d, n))
 	}
 
+	if o["blocked"] == nil && len(d.Stops) > 0 && !Stops(d, d.Blocked) {
+		d.Blocked = d.Stops[0] // the caller may know no other outcome that stops an event
+	}
+
 	d.Holdout = p.number(o["holdout"], "holdout", 0, MaxHoldout, false)
 	switch {
 	case d.Holdout == 0:

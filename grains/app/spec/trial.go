@@ -93,8 +93,8 @@ func (p *parser) checkNewVisitors(r *appv1.RankSpec, where *yaml.Node) {
 				continue
 			}
 			if name := p.newKeyTrial(shown, role.Name).unguardedNull(terms); name != "" {
-				p.fail(where, "the list would be empty for every new %s, because %s is null; write (!has(%[2]s) || ...)",
-					role.Name, name)
+				p.fail(where, "the list would be empty for every new %s, because %s is null; write (!has(%[2]s) || ...), "+
+					"or has(%[2]s) && ... if you want that", role.Name, name)
 			}
 		}
 	}

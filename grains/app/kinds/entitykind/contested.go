@@ -203,8 +203,21 @@ func (r *router) settleDoubts(in plan.Input, decision *appv1.Decision) {
 			unsure = append(unsure, doubt.Column)
 		}
 	}
-	r.postponed = unsure != nil && r.event.Event.Attempt.GetMayPostpone()
+	attempt := r.event.Event.Attempt
+	r.postponed = attempt.GetMayPostpone() && (unsure != nil || attempt.Unreplayed && r.lacksLimit())
 	for _, column := range slices.Concat(unsure, r.overtaken, r.bypassed) {
 		r.row.Precisions[column] = max(r.row.Precisions[column], aggregate.Incomplete)
 	}
+}
+
+// lacksLimit reports whether a feature of a limit is incomplete.
+func (r *router) lacksLimit() bool {
+	for _, t := range r.stored.Event.Targets {
+		for i := range t.Features {
+			if t.Guards(i) && r.row.Precisions[t.FirstColumn+i] >= aggregate.Incomplete {
+				return true
+			}
+		}
+	}
+	return false
 }

@@ -6,12 +6,12 @@ events:
     fields:
       id: string
       at: time
-      card: {type: string, from: [method.card, card], required: true}
+      card: {type: string, from: [method.card, card], required: true, signed: false}
       payee: string
       cents: int
       large: {type: bool, value: cents > 100}
-      lines: [{sku: {type: string, from: product.sku, required: true}}]
-      fees: {type: [{rate: {type: double, from: percent, required: false}}]}
+      lines: [{sku: {type: string, from: product.sku, required: true, signed: false}}]
+      fees: {type: [{rate: {type: double, from: percent, required: false, signed: true}}]}
     id: id
     time: at
     owner: card
@@ -19,7 +19,7 @@ events:
   update: {fields: {payment: string, at: time, total: int}, time: at}
   charged: {fields: {attempt: string, ref: int}, alias: {of: payment, id: attempt, as: ref, where: ref > 0}}
   booked: {fields: {attempt: string, ref: int}, alias: [{of: payment, id: attempt, as: [ref], where: ref > 0}]}
-  fee: {each: payment.fees, owner: card, fields: {due: {type: double, value: rate * 2.0, required: true}}}
+  fee: {each: payment.fees, owner: card, fields: {due: {type: double, value: rate * 2.0, required: true, signed: true}}}
   unsettled: {after: fee, wait: 1h, per: card, unless: {event: fee, where: cents < 0}, where: cents > 0, owner: card}
   unanswered: {after: fee, wait: 1h, per: card, unless: [payment, {event: fee, where: cents < 0}]}
   catalog: {fields: {item: string, category: string}, replaces: true, store: all}

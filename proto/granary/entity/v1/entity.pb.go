@@ -1185,7 +1185,10 @@ type Attempt struct {
 	// The owner may postpone the event, because the gateway will send it again.
 	MayPostpone bool `protobuf:"varint,2,opt,name=may_postpone,json=mayPostpone,proto3" json:"may_postpone,omitempty"`
 	// As in EvaluateRequest.
-	Requeue       bool `protobuf:"varint,3,opt,name=requeue,proto3" json:"requeue,omitempty"`
+	Requeue bool `protobuf:"varint,3,opt,name=requeue,proto3" json:"requeue,omitempty"`
+	// The event may be too late for the state of a key, whose history the gateway has not read. The owner postpones it if
+	// a limit is incomplete.
+	Unreplayed    bool `protobuf:"varint,4,opt,name=unreplayed,proto3" json:"unreplayed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1237,6 +1240,13 @@ func (x *Attempt) GetMayPostpone() bool {
 func (x *Attempt) GetRequeue() bool {
 	if x != nil {
 		return x.Requeue
+	}
+	return false
+}
+
+func (x *Attempt) GetUnreplayed() bool {
+	if x != nil {
+		return x.Unreplayed
 	}
 	return false
 }
@@ -4707,11 +4717,14 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\x06Sender\x12\x14\n" +
 	"\x05actor\x18\x01 \x01(\tR\x05actor\x12\x14\n" +
 	"\x05shard\x18\x02 \x01(\x04R\x05shard\x12\x14\n" +
-	"\x05index\x18\x03 \x01(\x04R\x05index\"\\\n" +
+	"\x05index\x18\x03 \x01(\x04R\x05index\"|\n" +
 	"\aAttempt\x12\x14\n" +
 	"\x05nonce\x18\x01 \x01(\x06R\x05nonce\x12!\n" +
 	"\fmay_postpone\x18\x02 \x01(\bR\vmayPostpone\x12\x18\n" +
-	"\arequeue\x18\x03 \x01(\bR\arequeue\"m\n" +
+	"\arequeue\x18\x03 \x01(\bR\arequeue\x12\x1e\n" +
+	"\n" +
+	"unreplayed\x18\x04 \x01(\bR\n" +
+	"unreplayed\"m\n" +
 	"\x04Line\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x18\n" +
 	"\aarrived\x18\x02 \x01(\x03R\aarrived\x12\x1a\n" +

@@ -993,6 +993,12 @@ func (m *Attempt) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Unreplayed {
+		i--
+		dAtA[i] = 1
+		i--
+		dAtA[i] = 0x20
+	}
 	if m.Requeue {
 		i--
 		dAtA[i] = 1
@@ -4100,6 +4106,9 @@ func (m *Attempt) SizeVT() (n int) {
 	if m.Requeue {
 		n += 2
 	}
+	if m.Unreplayed {
+		n += 2
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -6400,6 +6409,14 @@ func (m *Attempt) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			v = int(varint)
 			m.Requeue = bool(v != 0)
+		case 4:
+			var v int
+			var varint uint64
+			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Unreplayed"); err != nil {
+				return err
+			}
+			v = int(varint)
+			m.Unreplayed = bool(v != 0)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -10271,6 +10288,14 @@ func (m *Attempt) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			v = int(varint)
 			m.Requeue = bool(v != 0)
+		case 4:
+			var v int
+			var varint uint64
+			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Unreplayed"); err != nil {
+				return err
+			}
+			v = int(varint)
+			m.Unreplayed = bool(v != 0)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
