@@ -182,7 +182,7 @@ func startWithRolesAnd(t *testing.T, c gateway.Connectors) (s *session, flags st
 	}
 	server := testnode.Serve(t, node.ProcessOptions{Cluster: node.ClusterOptions{TLS: store}, Connectors: c,
 		Options: node.Options{Catalog: testapp.Catalog(importlog.Kind.MustDefine(), keyring.Kind.MustDefine())}})
-	s, flags = &session{t: t, dir: "none", target: server.Addr()}, " --timeout 1m --certs-dir "+dir
+	s, flags = &session{t: t, dir: "none", target: server.Addr(), server: server}, " --timeout 1m --certs-dir "+dir
 	return s, flags, func(role string) string {
 		created := s.granary("auth key create k --target --role "+role+flags, "")
 		return flags + " --token " + regexp.MustCompile(`gry_\S+`).FindString(created)

@@ -24,6 +24,7 @@ import (
 	"github.com/granary-dev/granary/cli"
 	"github.com/granary-dev/granary/persistence/verify"
 	"github.com/granary-dev/granary/test/testkit"
+	"github.com/granary-dev/granary/test/testkit/testnode"
 )
 
 func TestMain(m *testing.M) {
@@ -40,6 +41,8 @@ type session struct {
 	dir    string
 	target string
 	env    []string
+	// server is the real node of [startWithRoles].
+	server *testnode.Server
 }
 
 // TestScripts runs testdata. Directives:

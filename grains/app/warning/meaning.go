@@ -116,28 +116,78 @@ func newChecks(old, e *plan.Event) (checks []check) {
 		if f.Origin != 0 { // the parent checks it
 			continue
 		}
-		was, name := spec.Find(old.Fields, f.Name), e.Name+"."+f.Name
-		if f.Required && !was.GetRequired() {
-			checks = append(checks, check{name + " becomes required" + because(f.RequiredBy, "reads"), wouldRefuse,
-				func(s Stored) bool {
-					row := e.Read(s.JSON)
-					return row[i] == nil && !e.Delists(row)
-				}})
-		}
-		if f.SummedBy != "" && was.GetSummedBy() == "" {
-			text := name + " may no longer be negative without signed: true" + because(f.SummedBy, "sums")
-			checks = append(checks, check{text, wouldRefuse,
-				func(s Stored) bool { return !s.History && plan.InputOf(e.Read(s.JSON)[i], nil) < 0 }})
-		}
-		if e.Trims() && !old.Trims() && was.GetType() == appv1.Type_TYPE_STRING && was.Value == "" {
-			checks = append(checks, check{name + " is trimmed, and is absent if it is empty", wouldChange,
-				func(s Stored) bool {
-					text, ok := old.Read(s.JSON)[spec.Index(old.Fields, f.Name)].(string)
-					return ok && (text == "" || text != strings.TrimSpace(text))
-				}})
-		}
+		before := spec.Index(old.Fields, f.Name)
+		checks = append(checks, field{
+			name: e.Name + "." + f.Name, now: f, was: spec.Find(old.Fields, f.Name), trims: e.Trims() && !old.Trims(),
+			oldValues: func(s Stored) []any { return []any{old.Read(s.JSON)[before]} },
+			values: func(s Stored) []any {
+				row := e.Read(s.JSON)
+				if row[i] == nil && e.Delists(row) { // it needs only its key
+					return nil
+				}
+				return []any{row[i]}
+			},
+		}.checks()...)
 	}
 	return checks
+}
+
+// field is a field of an event, or a member of the objects in a list, in two versions.
+type field struct {
+	name string
+	// was is nil for a new field.
+	now, was *appv1.Field
+	// trims says that only the new version trims texts.
+	trims bool
+	// values and oldValues read an event as each version does. A member has one value, or nil, for each object.
+	values, oldValues func(Stored) []any
+}
+
+func (f field) checks() (checks []check) {
+	if f.now.Required && !f.was.GetRequired() {
+		checks = append(checks, check{f.name + " becomes required" + because(f.now.RequiredBy, "reads"), wouldRefuse,
+			func(s Stored) bool { return slices.Contains(f.values(s), nil) }})
+	}
+	if f.now.SummedBy != "" && f.was.GetSummedBy() == "" {
+		text := f.name + " may no longer be negative without signed: true" + because(f.now.SummedBy, "sums")
+		checks = append(checks, check{text, wouldRefuse,
+			func(s Stored) bool { return !s.History && slices.ContainsFunc(flatten(f.values(s)), isNegative) }})
+	}
+	hasTexts := f.was.GetType() == appv1.Type_TYPE_STRING || f.was.GetElement() == appv1.Type_TYPE_STRING
+	if f.trims && hasTexts && f.was.Value == "" {
+		checks = append(checks, check{f.name + " is trimmed, and is absent if it is empty", wouldChange,
+			func(s Stored) bool { return slices.ContainsFunc(flatten(f.oldValues(s)), isUntrimmed) }})
+	}
+	for _, m := range f.now.Members {
+		checks = append(checks, field{f.name + "." + m.Name, m, spec.Find(f.was.GetMembers(), m.Name), f.trims,
+			memberOf(f.values, m.Name), memberOf(f.oldValues, m.Name)}.checks()...)
+	}
+	return checks
+}
+
+func memberOf(lists func(Stored) []any, name string) func(Stored) []any {
+	return func(s Stored) (values []any) {
+		for _, element := range flatten(lists(s)) {
+			object, _ := element.(map[string]any)
+			values = append(values, object[name])
+		}
+		return values
+	}
+}
+
+// flatten replaces each list with its elements, and drops nulls.
+func flatten(values []any) (flat []any) {
+	for _, v := range values {
+		flat = append(flat, plan.ElementsOf(v)...)
+	}
+	return flat
+}
+
+func isNegative(value any) bool { return plan.InputOf(value, nil) < 0 }
+
+func isUntrimmed(value any) bool {
+	text, ok := value.(string)
+	return ok && (text == "" || text != strings.TrimSpace(text))
 }
 
 func because(rule, verb string) string {
