@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/granary-dev/granary/apps/registry"
 	"github.com/granary-dev/granary/grains/app"
 	"github.com/granary-dev/granary/grains/app/plan"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -106,6 +107,13 @@ func TestBackfillWaitsForTheRowsOfANewList(t *testing.T) {
 // Payments of 10 go on throughout the backfill, and the last round never runs.
 func TestNewLimitCountsEveryPaymentAtItsActivation(t *testing.T) {
 	t.Parallel()
+	for _, entity := range []string{"card", "shop"} {
+		t.Run(entity, func(t *testing.T) { testNewLimitOf(t, entity) })
+	}
+}
+
+func testNewLimitOf(t *testing.T, entity string) {
+	t.Parallel()
 	const total = "total: {sum: pay.cents}, "
 	earlier := func(n int64) int64 { return 10 * n }
 	for name, c := range map[string]struct {
@@ -124,9 +132,15 @@ func TestNewLimitCountsEveryPaymentAtItsActivation(t *testing.T) {
 		runInBubble(t, name, func(t *testing.T) {
 			r := newTill(t, tillFile{})
 			r.pay(0, "c", 0, 10)
-			c.file.shop += "spent: {sum: pay.v, over: 1d, outcome: approve}"
-			c.file.rules = "{name: limit, when: shop.spent + v > 100, then: decline}"
-			r.apply(c.file.String())
+			const spent = "spent: {sum: pay.v, over: 1d, outcome: approve}"
+			c.file.rules = "{name: limit, when: " + entity + ".spent + v > 100, then: decline}"
+			if entity == "card" {
+				c.file.card += spent
+				r.apply(c.file.String())
+			} else { // outside the owner, only a rollback can bring back a limit on the values of features
+				c.file.shop += spent
+				r.applyEdited(c.file.String(), func(f *registry.File) { f.Restores = 1 })
+			}
 			if c.file.top == tillAtRate {
 				r.setRate(3)
 			}
@@ -145,8 +159,8 @@ func TestNewLimitCountsEveryPaymentAtItsActivation(t *testing.T) {
 				time.Sleep(70 * time.Millisecond)
 				d = r.pay(n, "c", 0, 10)
 			}
-			if got := seenBy(d, "shop.spent"); got != want || d.Rule != "limit" {
-				t.Errorf("the first decision is %s with shop.spent %v, want %d", d.Outcome, got, want)
+			if got := seenBy(d, entity+".spent"); got != want || d.Rule != "limit" {
+				t.Errorf("the first decision is %s with %v spent, want %d", d.Outcome, got, want)
 			}
 			for range parts {
 				r.must(<-filled)

@@ -96,6 +96,14 @@ func newRig(t *testing.T, shards int, source string) *rig {
 	return r
 }
 
+// newReleasedRig starts with a version that release 0.8.0 has stored.
+func newReleasedRig(t *testing.T, shards int, source string, edition uint32) *rig {
+	r := &rig{t: t, fs: vfs.NewCrashableMem(), shards: shards}
+	r.start()
+	r.applyReleased(source, edition)
+	return r
+}
+
 func (r *rig) start() {
 	catalog := testapp.Catalog()
 	r.node = testnode.Start(r.t, node.Options{Catalog: catalog, Shards: r.shards, DataDir: "data", FS: r.fs, Now: r.Now})
@@ -120,8 +128,19 @@ func (r *rig) must(err error) {
 
 func (r *rig) apply(source string) {
 	r.t.Helper()
+	r.applyEdited(source, func(*registry.File) {})
+}
+
+func (r *rig) applyReleased(source string, edition uint32) {
+	r.t.Helper()
+	r.applyEdited(source, func(f *registry.File) { testapp.AsReleased(f.Spec, edition) })
+}
+
+func (r *rig) applyEdited(source string, edit func(*registry.File)) {
+	r.t.Helper()
 	file, err := r.Registry.Parse(r.t.Context(), source, nil, registry.Anyone)
 	r.must(err)
+	edit(file)
 	if r.settles {
 		r.sleeps = true
 		defer func() { r.sleeps = false }()

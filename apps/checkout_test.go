@@ -58,14 +58,15 @@ func (r *rig) sendHistory(event string, events ...string) *appv1.SendEventsRespo
 	return res
 }
 
+// A stored version keeps the sums of its edition, but its limits look ahead in either.
 func TestEditionsOfACheckout(t *testing.T) {
 	t.Parallel()
-	for edition, want := range map[string]string{
-		"1": "first payment: approve, failed [limit]; burst saw [0 0 0 0 0], idle <nil>",
-		"2": "first payment: decline, failed []; burst saw [0 1 2 3 4], idle 0",
+	for edition, want := range map[uint32]string{
+		1: "first payment: approve, failed [limit]; burst saw [0 1 2 3 4], idle <nil>",
+		2: "first payment: decline, failed []; burst saw [0 1 2 3 4], idle 0",
 	} {
-		runInBubble(t, edition, func(t *testing.T) {
-			r := newLabelRig(t, 2, strings.Replace(checkout, "edition: 2", "edition: "+edition, 1))
+		runInBubble(t, fmt.Sprint(edition), func(t *testing.T) {
+			r := newReleasedRig(t, 2, checkout, edition)
 			first := r.decide(saleOf(0, "new", "s", 900_000))
 			var seen []any
 			var idle any
@@ -82,18 +83,20 @@ func TestEditionsOfACheckout(t *testing.T) {
 	}
 }
 
-func TestOnlyLiveDecisionsLookAheadAndOnlyFiveMinutes(t *testing.T) {
+// Rules read card.n and card.spent, which look ahead by their windows. shop.n looks ahead by 5 minutes.
+func TestOnlyLiveDecisionsLookAhead(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		r := newLabelRig(t, 2, checkout)
-		r.sendAs("sale", true, saleOf(5, "c", "s", 1), saleOf(6, "c", "s", 1)) // a minute apart
+		r.sendAs("sale", true, saleOf(5, "c", "s", 1), saleOf(6, "c", "s", 1), saleOf(90, "c", "s", 1)) // in minutes
 		late := saleOf(0, "c", "s", 1)
 		preview, err := r.Reads.Preview(t.Context(), &appv1.PreviewEventRequest{App: "a", Event: "sale", Json: late})
 		r.must(err)
-		if got := plan.FromProto(preview.Row.Values[0]); got != int64(1) {
-			t.Errorf("a preview saw %v events, want 1", got)
+		if got := plan.FromProto(preview.Row.Values[0]); got != int64(2) {
+			t.Errorf("a preview saw %v events, want 2", got)
 		}
-		if got := testapp.FeaturesOf(r.decide(late)); got["card.n"] != int64(1) || got["shop.n"] != int64(1) {
-			t.Errorf("a late event saw %v, want 1 event in each entity", got)
+		seen := testapp.FeaturesOf(r.decide(late))
+		if seen["shop.n"] != int64(1) || seen["card.n"] != int64(2) || seen["card.spent"] != int64(3) {
+			t.Errorf("a late event saw %v, want 1 event in shop.n, 2 in card.n and 3 in card.spent", seen)
 		}
 		if got := testapp.FeaturesOf(r.sendHistory("sale", saleOf(4, "c", "s", 1)).Decisions[0]); got["card.n"] != int64(1) {
 			t.Errorf("history saw %v events, want only the earlier one", got["card.n"])
@@ -137,8 +140,8 @@ func TestNewPathIsReadDuringItsBackfill(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		r := newLabelRig(t, 2, checkout)
 		r.decide(saleOf(0, "c", "s", 600))
-		r.apply(strings.NewReplacer("card: string", "card: {type: string, from: [method.card, card]}, other: string",
-			"cents: int", "cents: {type: int, from: [amount, cents]}").Replace(checkout))
+		r.apply(strings.NewReplacer("card: string", "card: {type: string, from: [method.card, card], required: false}",
+			"cents: int", "cents: {type: int, from: [amount, cents], required: false}, other: string").Replace(checkout))
 		d := r.decide(fmt.Sprintf(`{"id":"1","at":%d,"method":{"card":"c"},"amount":600}`, salesStart+1))
 		if d.Rule != "limit" || d.Version != 1 {
 			t.Errorf("got %v, want a decline by version 1", d)
@@ -278,7 +281,8 @@ func TestCostlyEventsLeaveRoomForOtherTurns(t *testing.T) {
 		send := func(prefix, agent string, waitAll bool) *batchSizes {
 			req := &appv1.SendEventsRequest{App: "a", Event: "sale", WaitAll: waitAll}
 			for i := range 100 {
-				req.Events = append(req.Events, fmt.Sprintf(`{"id":"%s%d","card":"%[1]s","agent":%[3]q}`, prefix, i, agent))
+				req.Events = append(req.Events, fmt.Sprintf(`{"id":"%s%d","card":"%[1]s","cents":0,"agent":%[3]q}`,
+					prefix, i, agent))
 			}
 			b, err := r.Ingest.Prepare(t.Context(), req)
 			r.must(err)

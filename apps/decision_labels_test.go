@@ -138,7 +138,7 @@ func TestDecisionsMatureByTheLatestOfManyLiveEvents(t *testing.T) {
 		for batch := range 5 {
 			var sales []string
 			for i := range 250 {
-				sales = append(sales, fmt.Sprintf(`{"id":"%d-%d","card":"%[2]d"}`, batch, i))
+				sales = append(sales, fmt.Sprintf(`{"id":"%d-%d","card":"%[2]d","cents":1}`, batch, i))
 			}
 			r.store("sale", false, sales...)
 			r.ahead.Add(int64(25 * time.Hour))
@@ -170,7 +170,7 @@ func TestDecisionOfARecheckHasItsLabel(t *testing.T) {
 			_, err = r.Grains.StartCommit(t.Context(), []actors.Event{e}, shardcall.CommitOptions{}).Wait(t.Context())
 			r.must(err)
 		}
-		r.apply(strings.Replace(labelledSales, "edition: 2", "", 1))
+		r.apply(labelledSales)
 		testkit.Eventually(t, "the decisions", func() bool {
 			return len(r.querier().rows("SELECT 1 FROM a_sale_decisions")) == 2
 		})

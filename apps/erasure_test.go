@@ -232,7 +232,7 @@ const notedSales = `
 app: a
 edition: 2
 events:
-  sale: {fields: {card: string, shop: string}}
+  sale: {fields: {card: {type: string, required: false}, shop: string}}
   note: {fields: {card: string, shop: string}, owner: shop}
 entities:
   card: {key: card, features: {n: {count: sale}}}

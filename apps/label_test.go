@@ -41,6 +41,8 @@ entities:
 	fraudLabel = "labels: {fraud: {of: sale, by: report.sale, value: fraud, otherwise: false, after: 1h}}\n"
 	decides    = "decide: {sale: {entity: card, rules: [{name: large, when: cents > 5000, then: decline}]}}\n"
 	salesStart = 1_700_000_000
+	// saleWithoutID gets a generated one.
+	saleWithoutID = `{"card":"ada","shop":"x","cents":1}`
 )
 
 // labelled gives the shops the feature frauds, and some more.
@@ -356,7 +358,7 @@ func TestTrainingContinuesAfterACrash(t *testing.T) {
 func TestBackfillLabelsGeneratedIDs(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		r := newLabelRig(t, 1, unlabelled+decides)
-		r.report(r.sendAs("sale", true, sale("ada", "x"), sale("ada", "x")).Decisions[0].Id)
+		r.report(r.sendAs("sale", true, saleWithoutID, saleWithoutID).Decisions[0].Id)
 		r.apply(labelled("") + decides)
 		r.fill(nil)
 		r.want("frauds", 1, "x")
@@ -409,7 +411,7 @@ func TestDeletingAnOwnerDeletesItsCases(t *testing.T) {
 		r := newLabelRig(t, 2, unlabelled)
 		r.send(saleOf(1, "ada", "x", 1), saleOf(2, "bob", "x", 1), saleOf(3, "eve", "x", 1))
 		r.apply(unlabelled + decides)
-		generated := r.sendAs("sale", true, sale("ada", "x")).Decisions[0].Id
+		generated := r.sendAs("sale", true, saleWithoutID).Decisions[0].Id
 		r.apply(labelled("") + decides)
 		r.fill(nil)
 		r.send(saleOf(2, "ada", "x", 1)) // bob's case

@@ -14,9 +14,9 @@ import (
 const sharedLimit = `
 app: a
 edition: 2
-events: {pay: {id: id, fields: {id: string, card: string, shop: string, cents: int, currency: string}}}
+events: {pay: {id: id, fields: {id: string, card: string, shop: string, cents: int, unit: string}}}
 lists: {rates: {type: string, columns: {eur: double}}}
-derive: {eur: "cents * lists.rates[currency].eur"}
+derive: {eur: "cents * lists.rates[unit].eur"}
 entities:
   card: {key: card, features: {n: {count: pay}}}
   shop: {key: shop, features: {spent: {sum: pay.%s, over: 1d, outcome: approve}}}
@@ -34,7 +34,7 @@ func TestSharedLimitHoldsInABurst(t *testing.T) {
 			r.must(err)
 			time.Sleep(app.Fence)
 			approves := func(id any, cents int) bool {
-				text := fmt.Sprintf(`{"id":"%v","card":"%[1]v","shop":"x","cents":%d,"currency":"gbp"}`, id, cents)
+				text := fmt.Sprintf(`{"id":"%v","card":"%[1]v","shop":"x","cents":%d,"unit":"gbp"}`, id, cents)
 				return r.sendAs("pay", id == "large", text).Decisions[0].Outcome == "approve"
 			}
 			if approves("large", 5000) { // its hold must end with the decision

@@ -32,7 +32,8 @@ const (
 	locatedApp   = `
 app: a
 events:
-  sale: {id: ref, time: at, fields: {ref: int, alt: int, at: time, paid: time, card: string, shop: int}}
+  sale: {id: ref, time: at,
+    fields: {ref: int, alt: int, at: time, paid: time, card: {type: string, required: false}, shop: int}}
   visit: {id: ref, time: at, owner: pair, fields: {ref: int, at: time, card: string, shop: int}}
 entities:
   card: {key: card, features: {n: {count: sale}}}
@@ -126,12 +127,15 @@ func (r *rig) store(event string, history bool, events ...string) {
 
 func TestPushdownEqualsPlainScan(t *testing.T) {
 	t.Parallel()
-	for seed, change := range [][2]string{
-		{"> 3", "> 2"}, {"sale: {id: ref, time: at,", "sale: {id: alt, time: paid, owner: shop,"},
-		{"app: a", "app: a\nedition: 2"}, {locatedRules, ""},
+	for seed, change := range []struct {
+		edition  uint32 // of the first version
+		from, to string
+	}{
+		{2, "> 3", "> 2"}, {2, "sale: {id: ref, time: at,", "sale: {id: alt, time: paid, owner: shop,"},
+		{1, "", ""}, {2, locatedRules, ""},
 	} {
 		runInBubble(t, fmt.Sprint(seed), func(t *testing.T) {
-			r, random := newRig(t, 2, locatedApp), rand.New(rand.NewPCG(uint64(seed), 1))
+			r, random := newReleasedRig(t, 2, locatedApp, change.edition), rand.New(rand.NewPCG(uint64(seed), 1))
 			pick := func(from ...string) string { return from[random.IntN(len(from))] }
 			id := func() string { return fmt.Sprint(random.IntN(40)) }
 			date := func() string { return fmt.Sprintf("2024-03-0%d%s", 1+random.IntN(4), pick("", " 12:00:00")) }
@@ -151,7 +155,7 @@ func TestPushdownEqualsPlainScan(t *testing.T) {
 			outdated, past := r.querier(), r.Now().UnixMicro()
 			r.delete("card", "bob")
 			r.settles = true
-			r.apply(strings.Replace(locatedApp, change[0], change[1], 1))
+			r.apply(strings.Replace(locatedApp, change.from, change.to, 1))
 			r.fill(nil)
 			fill()
 
@@ -269,7 +273,6 @@ func TestInvariantsOfVersions(t *testing.T) {
 		{"at: time", "at: {type: time, from: sent}", locate.Invariants{ID: true, Owner: true, Cases: true}},
 		{"ref: int", "ref: string", locate.Invariants{Time: true, Owner: true, Cases: true}},
 		{"id: ref", "id: ref, owner: shop", locate.Invariants{Time: true, ID: true, Cases: true}},
-		{"app: a", "app: a\nedition: 2", locate.Invariants{Time: true, ID: true, Cases: true}},
 		{locatedRules, "", locate.Invariants{Time: true, ID: true, Owner: true}},
 	} {
 		runInBubble(t, c.to, func(t *testing.T) {
@@ -285,6 +288,22 @@ func TestInvariantsOfVersions(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Only edition 2 trims a key.
+func TestOwnerIsNoInvariantAcrossEditions(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		r := newReleasedRig(t, 1, locatedApp, 1)
+		first := r.app()
+		for _, edition := range []uint32{2, 1} {
+			r.applyReleased(locatedApp, edition)
+			l, err := r.Locate.NewLocator(t.Context(), first, first.Event("sale"))
+			r.must(err)
+			if l.Invariants != (locate.Invariants{Time: true, ID: true, Cases: true}) {
+				t.Errorf("edition %d: got %+v", edition, l.Invariants)
+			}
+		}
+	})
 }
 
 func TestLookupFindsDecisionOfRecheck(t *testing.T) {

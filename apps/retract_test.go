@@ -131,7 +131,7 @@ func TestRetractionFindsAnOlderEventWithTheID(t *testing.T) {
 		r := newRig(t, 1, unlabelled)
 		r.send(saleOf(1, "ada", "x", 1))
 		r.ahead.Add(int64(40 * 24 * time.Hour))
-		r.send(saleOf(1, "ada", "x", 1))
+		r.send(`{"id":"1","card":"ada","shop":"x","cents":1}`) // a new sale, since a retry would be refused
 		r.want("n", 2, "x")
 		r.takeBack("sale", "1")
 		r.want("n", 0, "x")

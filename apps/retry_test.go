@@ -112,7 +112,7 @@ func TestRetryFindsItsFormerOwner(t *testing.T) {
 		for i, source := range []string{
 			redeliveredWith("id: id,", "id: id, owner: shop,"),
 			redeliveredWith("id: id,", "id: id, owner: card,", "key: card", "key: login"),
-			redeliveredWith("key: card", "key: login, stale: 1s", "key: shop", "key: shop, stale: 1s"),
+			redeliveredWith("key: card", "key: login, stale: 1s", "key: shop", "key: shop, stale: 1s", "decline", "review"),
 			redeliveredWith("id: id,", "id: id, owner: card,"),
 		} {
 			event := fmt.Sprintf(`{"id":%d,"at":%d,"card":"c","login":"l","shop":"s"}`, i, r.Now().Unix())

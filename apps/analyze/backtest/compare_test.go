@@ -32,11 +32,14 @@ decide:
       - {name: total, when: points > 5, then: review}
 `
 
-func draft(t *testing.T, source string) *plan.App {
+func draft(t *testing.T, source string, edits ...func(*appv1.Spec)) *plan.App {
 	t.Helper()
 	parsed, err := spec.Parse(source)
 	if err != nil {
 		t.Fatal(err)
+	}
+	for _, edit := range edits {
+		edit(parsed)
 	}
 	a, err := plan.Draft(parsed)
 	if err != nil {

@@ -247,7 +247,7 @@ func TestDeletingAModelsRuleCostsAsMuchAsDisablingIt(t *testing.T) {
 	s.label("fraud", 31*day)
 	s.pay(60*day, 1000, "EUR", 0)
 	const rule = "      - {name: likely, when: risk >= 0.9, then: decline}\n"
-	for _, edit := range [][]string{{"0.9", "2"}, {rule, ""}, {rule, "", "{count: pay}", "{count: pay, over: 1d}"}} {
+	for _, edit := range [][]string{{"0.9", "1.0"}, {rule, ""}, {rule, "", "{count: pay}", "{count: pay, over: 1d}"}} {
 		wantGain(t, s.backtest(t, 0, 61, 90, edit...), -11500, 0)
 	}
 }

@@ -127,22 +127,25 @@ func response(t *testing.T, least pass, q Query, source *stored) *appv1.Backtest
 // The reference reads everything in order, trains and never spills. An unused derived value gives each version its own
 // rows.
 func TestCheapPassesReportAsTheFullOne(t *testing.T) {
-	cards := []string{plainCard, plainCard, windowedCard, "ttl: 6m, " + windowedCard,
+	cards := []string{plainCard, plainCard, windowedCard, "ttl: 15m, " + windowedCard,
 		"features: {n: {count: pay, rule: large}}"}
 	edit := strings.NewReplacer("90.0", "60.0", "likely", "renamed", "0.8, then: hold", "0.5, then: check",
 		"again", "repeated")
+	shortenTTL := func(s *appv1.Spec) { // below the window, as a stored version may have it
+		s.Entities[0].TtlMicros = min(s.Entities[0].TtlMicros, 6*60e6)
+	}
 	const apart = "derive: {unused: value + 1.0}"
 	for seed := range 15 {
 		random := rand.New(rand.NewPCG(uint64(seed), 1))
 		first := fmt.Sprintf(scoredApp, cards[seed%len(cards)])
-		decider, active := draft(t, first), draft(t, strings.Replace(first, "90.0", "80.0", 1))
+		decider, active := draft(t, first, shortenTTL), draft(t, strings.Replace(first, "90.0", "80.0", 1), shortenTTL)
 		events := journal(t, random, decider, 120)
 		for i := 0; seed%3 == 0 && i < 40; i++ {
 			events[i].Judgment = nil
 		}
 		from, to := minute(55)*random.Int64N(2), minute(110)*random.Int64N(2)
 		query := func(file string, cacheBytes int) Query {
-			q := editOf(active, draft(t, file))
+			q := editOf(active, draft(t, file, shortenTTL))
 			q.SpecOf, q.From, q.To, q.CacheBytes = specOf(decider), from, to, cacheBytes
 			q.EditTime = from * int64(seed%2)
 			return q

@@ -9,6 +9,7 @@ import (
 	"github.com/granary-dev/granary/grains/app/aggregate"
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/grains/app/spec"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
@@ -24,10 +25,13 @@ derive: {good: store.orders - store.bad}
 decide: {order: {otherwise: ship}}
 `
 
-func labelledQuery(t *testing.T, source string) Query {
+func labelledQuery(t *testing.T, source string, edits ...func(*appv1.Spec)) Query {
 	parsed, err := spec.Parse(source)
 	if err != nil {
 		t.Fatal(err)
+	}
+	for _, edit := range edits {
+		edit(parsed)
 	}
 	a, err := plan.Draft(parsed)
 	if err != nil {

@@ -26,9 +26,9 @@ func badLabel(members string, arrived int64) Event {
 }
 
 // expectColumn compares one column of an app that is like labelled.
-func expectColumn(t *testing.T, source string, column int, events []Event, want string) {
+func expectColumn(t *testing.T, source string, column int, events []Event, want string, edits ...func(*appv1.Spec)) {
 	t.Helper()
-	q := labelledQuery(t, source)
+	q := labelledQuery(t, source, edits...)
 	q.Columns = []int{column}
 	if got := strings.Join(lines(t, q, events), " "); got != want {
 		t.Errorf("got %s, want %s", got, want)
@@ -41,17 +41,17 @@ func TestLiveRowsSeeWhatHadArrived(t *testing.T) {
 	// In event time, the order is late, b, a, c.
 	events := []Event{arriving("a", 1010, 1010), arriving("b", 1005, 1011), arriving("c", 2000, 2000),
 		arriving("late", 900, 3000)}
-	expectColumn(t, labelled, ordersColumn, events, "0 0 0 2")
-	expectColumn(t, "edition: 2"+labelled, ordersColumn, events, "0 1 0 2")
+	expectColumn(t, labelled, ordersColumn, events, "0 0 0 2", func(s *appv1.Spec) { s.Edition = 0 })
+	expectColumn(t, labelled, ordersColumn, events, "0 1 0 2")
 
 	events[3] = shipped(events[3])
-	expectColumn(t, "edition: 2"+labelled, ordersColumn, events, "2 1 0 2")
-	q := labelledQuery(t, "edition: 2"+labelled)
+	expectColumn(t, labelled, ordersColumn, events, "2 1 0 2")
+	q := labelledQuery(t, labelled)
 	q.Columns, q.To = []int{ordersColumn}, 901*second
 	if got := lines(t, q, events); fmt.Sprint(got) != "[2]" {
 		t.Errorf("a range changed the row to %v", got)
 	}
-	expectColumn(t, "edition: 2"+labelled, ordersColumn, asHistory(events), "0 1 2 3")
+	expectColumn(t, labelled, ordersColumn, asHistory(events), "0 1 2 3")
 }
 
 func TestDecisionsOfOneCommitMeetOnlyInTheirOwner(t *testing.T) {
@@ -62,7 +62,7 @@ func TestDecisionsOfOneCommitMeetOnlyInTheirOwner(t *testing.T) {
 			e.Owner, e.Seq = owner, uint64(seq)
 			events = append(events, e)
 		}
-		expectColumn(t, "edition: 2"+labelled, ordersColumn, events, want)
+		expectColumn(t, labelled, ordersColumn, events, want)
 	}
 }
 

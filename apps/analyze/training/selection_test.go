@@ -34,15 +34,18 @@ entities:
       hour: {sum: order.cents, over: 1h}
       minutes: {sum: order.cents, over: 10m}
       users: {distinct: order.user}
-  user: {key: user, ttl: 12h, features: {orders: {count: order, over: 1d}, visits: {count: visit}}}
+  user: {key: user, ttl: 1d, features: {orders: {count: order, over: 1d}, visits: {count: visit}}}
 derive: {good: store.orders - store.bad}
 decide: {order: {otherwise: ship}}
 `
 
 const hourSeconds, daySeconds = 3600, 86400
 
+// shortenTTL lets a user of ranged expire within a window, as a stored version may.
+func shortenTTL(s *appv1.Spec) { spec.Find(s.Entities, "user").TtlMicros = 12 * hourSeconds * second }
+
 func rangedQuery(t *testing.T, columns ...string) Query {
-	q := labelledQuery(t, ranged)
+	q := labelledQuery(t, ranged, shortenTTL)
 	q.Columns = nil
 	for _, name := range columns {
 		q.Columns = append(q.Columns, spec.Index(q.Event.Columns, name))
@@ -183,7 +186,7 @@ func randomHistory(random *rand.Rand, a *plan.App, versions []*plan.Event) *memo
 
 func TestRowsOfEqualsRows(t *testing.T) {
 	base := rangedQuery(t)
-	earlier := labelledQuery(t, strings.NewReplacer("6h", "7h", "over: 2d", "over: 3d").Replace(ranged)).Event
+	earlier := labelledQuery(t, strings.NewReplacer("6h", "7h", "over: 2d", "over: 3d").Replace(ranged), shortenTTL).Event
 	for seed := range uint64(60) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			q, random := base, rand.New(rand.NewPCG(seed, 1))
@@ -256,7 +259,7 @@ func TestLastDayReadsOnlyWhatItNeeds(t *testing.T) {
 	q.From = 99 * daySeconds * second
 	const rows, labels = 24, 12
 	for window, want := range map[string]int{"12h": rows + labels, "13h": 2*rows + labels + 24 + 12} {
-		version := labelledQuery(t, strings.Replace(ranged, "over: 12h", "over: "+window, 1)).Event
+		version := labelledQuery(t, strings.Replace(ranged, "over: 12h", "over: "+window, 1), shortenTTL).Event
 		for _, days := range []int64{3, 30} {
 			s := imported(q, days, version)
 			expectSameRows(t, q, s, manyRows)

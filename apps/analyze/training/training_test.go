@@ -111,15 +111,15 @@ func TestRows(t *testing.T) {
 		want    string
 	}{
 		"before the event": {"cents user.orders user.spend user.cities store.mean", func(*Query) {},
-			"20 0 <nil> [Oslo] <nil>; 30 1 20 [Oslo] 20; 1 0 50 [Oslo] <nil>; 10 1 51 [Oslo] 20"},
+			"20 0 0 [Oslo] <nil>; 30 1 20 [Oslo] 20; 1 0 50 [Oslo] <nil>; 10 1 51 [Oslo] 20"},
 		"inputs of a derived value": {"large", func(*Query) {}, "<nil>; true; <nil>; false"},
 		"a range keeps its history": {"user.spend", func(q *Query) { q.From, q.To = 160*second, 170*second }, "50"},
 		"expired history": {"user.orders user.spend large", func(q *Query) {
 			q.ExpiredBefore = func(*pb.SeriesSpec) int64 { return 100 * second }
-		}, "0? <nil>? <nil>?; 1? 20? true?; 0 50? <nil>; 1 51? false?"},
+		}, "0? 0? <nil>?; 1? 20? true?; 0 50? <nil>; 1 51? false?"},
 		"deleted key": {"user.spend store.mean", func(q *Query) {
 			q.Deleted = func(key string) int64 { return map[string]int64{"shop/user/ada": 4}[key] }
-		}, "<nil> <nil>; <nil> 20; <nil> <nil>; 30 20"},
+		}, "<nil> <nil>; 0 20; <nil> <nil>; 30 20"},
 	} {
 		q := query(t, strings.Fields(c.columns)...)
 		c.change(&q)

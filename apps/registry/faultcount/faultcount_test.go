@@ -18,7 +18,7 @@ import (
 const source = `
 app: pay
 edition: 2
-events: {payment: {fields: {card: {type: string, required: true}, cents: int}}}
+events: {payment: {fields: {card: {type: string, required: true}, cents: {type: int, required: false}}}}
 entities: {card: {key: card, features: {n: {count: payment}}}}
 labels: {fraud: {of: payment}}
 models: {own: {learn: fraud}}
@@ -87,7 +87,7 @@ func TestCounts(t *testing.T) {
 		t.Errorf("got %s again", got)
 	}
 
-	counterOf(a, strings.Replace(source, "cents: int", "cents: int, ip: string", 1)).Checked(plan.Row{"a", 1, nil}, nil)
+	counterOf(a, strings.Replace(source, "false}", "false}, ip: string", 1)).Checked(plan.Row{"a", 1, nil}, nil)
 	e.Checked(plan.Row{"a", nil}, nil)
 	got = take(a)
 	if !strings.Contains(got, "cents 0/1, ip 1/1") {

@@ -15,7 +15,7 @@ import (
 const shopFile = `app: t
 edition: 2
 events:
-  pay: {fields: {id: string, user: string, n: int}, id: id}
+  pay: {fields: {id: string, user: {type: string, required: false}, n: int}, id: id}
   note: {fields: {user: string, n: int}}
   order:
     fields: {user: string, to: string, at: time, x: double, ok: bool, items: [{sku: string, qty: int}]}
