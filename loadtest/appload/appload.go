@@ -177,13 +177,15 @@ func (f *Feed) newType(e *appv1.EventSpec) *eventType {
 	}
 	for _, entity := range f.entities {
 		for _, role := range spec.Roles(e, entity.EntitySpec) {
-			reached := target{entity: entity, role: role.Name}
+			reached, isUnique := target{entity: entity, role: role.Name}, false
 			for _, part := range role.Key {
 				i := spec.Index(e.Fields, part.Name)
 				reached.key = append(reached.key, i)
 				t.fields[i].key = true
 				entity.computedKey = entity.computedKey || e.Fields[i].Value != ""
+				isUnique = isUnique || part.Type != appv1.Type_TYPE_BOOL && !isAmount(e.Fields[i])
 			}
+			entity.commonKey = entity.commonKey || !isUnique
 			t.targets = append(t.targets, reached)
 		}
 		for _, feature := range entity.Features {

@@ -2,6 +2,7 @@ package appload
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"slices"
 	"strings"
@@ -291,6 +292,37 @@ entities:
 	load := send(t, f, server.Conn, 500)
 	r := verify(t, f, server.Conn, time.Minute)
 	if load.Acknowledged != 500 || r.Wrong > 0 || r.Values != 30 {
+		t.Errorf("got %+v after %+v", r, load)
+	}
+}
+
+func TestLimitsRefuseNoEvent(t *testing.T) {
+	t.Parallel()
+	const limits = `app: limits
+events:
+  payment: {fields: {id: string, card: string, cents: int, fee: double, items: [{units: int}]}, id: id}
+  line: {each: payment.items}
+entities:
+  card:
+    key: card
+    features:
+      spent: {sum: payment.cents, over: 1d, where: cents > 0}
+      fees: {sum: payment.fee, over: 1d, where: fee != 0}
+      units: {sum: line.units, over: 1d}
+  repeat: {key: [card, cents], features: {n: {count: payment, over: 1h}}}
+  price: {key: cents, features: {n: {count: payment, over: 1h}}}
+decide:
+  payment:
+    entity: card
+    rules: [{name: limit, when: card.spent + cents > 100 || card.fees > 9 || card.units > 99, then: decline}]`
+	server, c := testapp.Serve(t)
+	f, err := NewFeed(apply(t, c, map[string]string{"app.yaml": limits}), Options{Keys: 10, Verify: 100, Absent: 0.3})
+	if err != nil {
+		t.Fatal(err)
+	}
+	load := send(t, f, server.Conn, 300)
+	r := verify(t, f, server.Conn, time.Minute)
+	if load.Acknowledged != 300 || r.Wrong > 0 || !strings.Contains(fmt.Sprint(r.Skipped), "price: a key of") {
 		t.Errorf("got %+v after %+v", r, load)
 	}
 }

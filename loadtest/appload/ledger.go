@@ -35,6 +35,7 @@ const (
 type entity struct {
 	*appv1.EntitySpec
 	computedKey bool
+	commonKey   bool // it has only booleans and amounts
 	keys        []string
 	events      map[string][]*Event
 	maxKeys     int
@@ -174,8 +175,8 @@ type feature struct {
 func (c *check) verifiable(n *entity, now *appv1.Spec) (features []feature, _ error) {
 	current := spec.Find(now.GetEntities(), n.Name)
 	switch {
-	case !slices.ContainsFunc(n.Key, func(f *appv1.Field) bool { return f.Type != appv1.Type_TYPE_BOOL }):
-		c.skip("%s: a key of booleans cannot be unique to the run", n.Name)
+	case n.commonKey:
+		c.skip("%s: a key of booleans or amounts cannot be unique to the run", n.Name)
 		return nil, nil
 	case n.computedKey:
 		c.skip("%s: a computed key may not be unique to the run", n.Name)

@@ -76,7 +76,7 @@ func (f *Feed) value(field *field) any {
 		return n%2 == 1
 	case field.Type == appv1.Type_TYPE_LIST:
 		return f.list(field)
-	case field.key:
+	case field.key && !isAmount(field.Field):
 		return f.unique(field.Type, n)
 	case field.Type == appv1.Type_TYPE_INT:
 		return n
@@ -92,12 +92,22 @@ func (f *Feed) value(field *field) any {
 	return "v" + strconv.FormatInt(n, 10)
 }
 
+// isAmount reports whether a limit sums a field, so that a node refuses its negative values.
+func isAmount(f *appv1.Field) bool { return f.SummedBy != "" }
+
+func isNegative(number any) bool {
+	n, _ := number.(int64)
+	x, _ := number.(float64)
+	return n < 0 || x < 0
+}
+
 // list returns up to three elements.
 func (f *Feed) list(of *field) []any {
 	list := make([]any, f.random.IntN(4))
 	for i := range list {
 		if of.Members == nil {
-			list[i] = f.value(&field{Field: &appv1.Field{Type: of.Element}, key: of.key, draw: of.draw})
+			element := &appv1.Field{Type: of.Element, SummedBy: of.SummedBy}
+			list[i] = f.value(&field{Field: element, key: of.key, draw: of.draw})
 			continue
 		}
 		object := map[string]any{}
@@ -168,6 +178,9 @@ func (t *eventType) addLiterals(condition string) {
 		for _, field := range fields {
 			for _, constant := range constants {
 				field.literals = append(field.literals, around(constant, field.Type)...)
+			}
+			if isAmount(field.Field) {
+				field.literals = slices.DeleteFunc(field.literals, isNegative)
 			}
 		}
 	})
