@@ -50,12 +50,3 @@ func (f *AppFlags) Read(ctx context.Context, a *cli.App, path string, in *Flags,
 ) (*dataset.Set[dataset.AppEvent], error) {
 	return readFile(ctx, a, path, in, f.Schema.Read)
 }
-
-// WarnOfPositivesOnly warns if a model would never get a negative example.
-func (f *AppFlags) WarnOfPositivesOnly(positivesOnly bool) {
-	for _, l := range f.Schema.Event().Labels {
-		if positivesOnly && !l.OtherwiseFalse && !l.Fact {
-			f.Schema.Warn(fmt.Sprintf("with --labels frauds, a model of %s needs \"otherwise: false\" in that label", l.Name))
-		}
-	}
-}

@@ -14,7 +14,6 @@ import (
 )
 
 func (r *appImport) warnBefore(f *appFile, all []importer.File) {
-	f.WarnOfPositivesOnly(f.labels.PositivesOnly)
 	if labels := f.Schema.Labels; len(labels) > 0 && !f.set.Has(labels[0]) && !f.set.Table.Given(labels[0]) &&
 		!slices.ContainsFunc(r.files, func(other *appFile) bool { return other.gives(labels[0]) }) {
 		f.Schema.Warn("no column for the label " + labels[0] + "; pass --label COLUMN, or --label '' if the file has none")

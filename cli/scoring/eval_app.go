@@ -104,7 +104,6 @@ func (e *appEvaluation) runDecisions(ctx context.Context, a *cli.App, file *appc
 		return err
 	}
 	defer set.Close()
-	e.file.WarnOfPositivesOnly(e.protocol.FraudsOnly)
 	progress := startProgress(a)
 	defer progress.stop()
 	progress.set("selecting the tested rows", 0, 0)
