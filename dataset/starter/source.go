@@ -204,7 +204,7 @@ func (d *Draft) fieldOptions(c *column) (options string) {
 	if c.from != nil {
 		options = ", from: " + dataset.FromText(c.from)
 	}
-	// An event without one of these would pass the rules.
+	// An event without one of these would pass the rules. Those only review or read a model, so they imply nothing.
 	essential := c == d.amount || c == d.currency || len(d.entities) > 0 && c == d.entities[0].column
 	if essential && c.missing.rows == 0 {
 		options += ", required: true"
