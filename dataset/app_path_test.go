@@ -33,13 +33,16 @@ func (c importCase) read(t *testing.T) (events []AppEvent, warnings []string, er
 	if strings.Contains(c.fields, "at: ") {
 		event += ", time: at"
 	}
-	if !c.legacy {
-		app += ", edition: 2"
-	}
 	parsed, err := spec.Parse("{app: a, events: {e: {fields: {" + c.fields + "}" + event +
 		"}}, entities: {x: {key: k, features: {n: {count: e}}}}" + app + "}")
+	if err != nil {
+		t.Fatalf("%s: %v", c.fields, err)
+	}
+	if c.legacy { // as an earlier release stored a file without an edition
+		parsed.Edition, parsed.Defaults = 0, 0
+	}
 	schema := &AppSchema{Warn: func(text string) { warnings = append(warnings, text) }}
-	if err != nil || schema.Use(&appv1.App{Active: &appv1.AppVersion{Spec: parsed}}, "e") != nil {
+	if err := schema.Use(&appv1.App{Active: &appv1.AppVersion{Spec: parsed}}, "e"); err != nil {
 		t.Fatalf("%s: %v", c.fields, err)
 	}
 	schema.Labels = LabelsOf(schema.Event())

@@ -382,7 +382,7 @@ func TestAppMetrics(t *testing.T) {
 	c := s.serve(func(o *gateway.Options) { o.Metrics = registry }).withCertificate(s.dir)
 	batch := visits(0, 3)
 	batch.Events = append(batch.Events, batch.Events[0], batch.Events[1], `{"id":2,"user":"u","other":1}`)
-	c.expect("", sendEvents, batch)
+	c.expect("ID_CONFLICT", sendEvents, batch)
 	c.expect("INVALID_EVENT", sendEvents, &appv1.SendEventsRequest{App: "a", Event: "visit", Events: []string{"7"}})
 	c.expect("", getFeatures, readVisits("a"))
 	c.expect("UNKNOWN_APP", getFeatures, readVisits("absent"))

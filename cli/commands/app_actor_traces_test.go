@@ -58,7 +58,7 @@ func (s listeningSite) applyWith(source, script string) {
 			s.Fatal(err)
 		}
 	}
-	s.run("app apply --wait "+filepath.Join(dir, "site.yaml"), "", "applied version")
+	s.run("app apply --wait --yes "+filepath.Join(dir, "site.yaml"), "", "applied version")
 }
 
 // placeOrder has a clerk send an order of ada's, and waits until its timer has reached an actor.

@@ -212,7 +212,7 @@ func runRecipe(t *testing.T, dir, file string, fixture *yaml.Node) error {
 		return err
 	}
 	if valueIndex(app, "app") < 0 {
-		source = append(source, "app: recipe\nedition: 2\n"...)
+		source = append(source, "app: recipe\n"...)
 	}
 	err = os.WriteFile(filepath.Join(dir, "app.yaml"), source, 0o600)
 	if err != nil {

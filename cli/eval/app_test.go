@@ -80,8 +80,8 @@ func TestAppDoesNotSeeLabelsEarly(t *testing.T) {
 	}
 }
 
-func TestUnlabelledRowsAreNegativeOnlyWithOtherwise(t *testing.T) {
-	for otherwise, want := range map[string]int{", otherwise: false": 3, "": 2} {
+func TestUnlabelledRowsAreNegativeUnlessUnknown(t *testing.T) {
+	for otherwise, want := range map[string]int{", otherwise: false": 3, "": 3, ", otherwise: unknown": 2} {
 		parsed, err := spec.Parse(strings.Replace(loginsApp, ", otherwise: false", otherwise, 1))
 		check(t, err)
 		app, err := NewApp(parsed, nil, "")
@@ -203,7 +203,7 @@ func TestEvaluationCountsTheLinesOfEarlierRows(t *testing.T) {
 		check(t, err)
 		got = append(got, row.Values[spec.Index(p.Event.Columns, "user.steps")], row.Obeyed.Outcome)
 	}
-	if want := "[<nil> allow 3 allow 6 challenge 9 challenge]"; fmt.Sprint(got) != want {
+	if want := "[0 allow 3 allow 6 challenge 9 challenge]"; fmt.Sprint(got) != want {
 		t.Errorf("got %v, want %s", got, want)
 	}
 }

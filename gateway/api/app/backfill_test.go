@@ -110,7 +110,7 @@ func TestBothWaysToDeleteAnEntity(t *testing.T) {
 
 	c.Apply(strings.Replace(visitedPages, "users:", "ms: {sum: visit.ms}, users:", 1))
 	c.AwaitBackfill()
-	for page, want := range map[string]any{"a": nil, "b": nil, "c": int64(3)} {
+	for page, want := range map[string]any{"a": int64(0), "b": int64(0), "c": int64(3)} {
 		equal(t, c.Features("page", page, time.Time{})["ms"], want)
 	}
 }

@@ -15,7 +15,6 @@ import (
 
 const lateApp = `
 app: NAME
-edition: EDITION
 events:
   payment: {fields: {id: string, at: time, card: string, device: string, cents: int, seen: string}, id: id, time: at}
   login: {fields: {at: time, card: string, device: string}, time: at}
@@ -31,15 +30,14 @@ decide:
 `
 
 // lateFile returns lateApp with or without more features. The rule may use them.
-func lateFile(name, edition string, full bool, rule string) string {
+func lateFile(name string, full bool, rule string) string {
 	card, device := "", ""
 	if full {
 		card = ", tries: {count: payment, over: 10m}, logins: {count: login, over: 20m}, latest: {last: payment.cents}"
 		device = "device: {key: device, features: {cards: {distinct: payment.card, over: 15m}, " +
 			"frauds: {count: fraud, over: 1h}, risk: {rate: fraud, over: 1h}}}"
 	}
-	return strings.NewReplacer("NAME", name, "edition: EDITION", edition, "CARD", card, "DEVICE", device, "RULE", rule).
-		Replace(lateApp)
+	return strings.NewReplacer("NAME", name, "CARD", card, "DEVICE", device, "RULE", rule).Replace(lateApp)
 }
 
 // Two apps get the same late and unordered events. The one that has all features decides first, and the event of the
@@ -51,10 +49,11 @@ func TestBacktestAddsFeaturesAsTheyWouldHaveBeenLive(t *testing.T) {
 	const derive = "derive:\n  summary: '" + summary + "'\n"
 	server, full := testapp.Serve(t)
 	bare := testapp.New(t, server.Conn)
-	for n, edition := range []string{"", "edition: 2"} {
+	for n, shadow := range []bool{true, false} { // only a live rule changes how far the features look ahead
+		rule := fmt.Sprintf("- {name: same, when: summary == seen, then: approve, shadow: %t}", shadow)
 		name := fmt.Sprint("bare", n)
-		full.Apply(lateFile(fmt.Sprint("full", n), edition, true, "") + derive)
-		bare.Apply(lateFile(name, edition, false, ""))
+		full.Apply(lateFile(fmt.Sprint("full", n), true, rule) + derive)
+		bare.Apply(lateFile(name, false, ""))
 		both := func(event, json string) {
 			full.Send(event, json)
 			bare.Send(event, json)
@@ -73,10 +72,10 @@ func TestBacktestAddsFeaturesAsTheyWouldHaveBeenLive(t *testing.T) {
 				both("fraud_label", fmt.Sprintf(`{"id":"p%d","at":%d,"value":%t}`, i+2-random.IntN(8), at(), random.IntN(3) > 0))
 			}
 		}
-		source := lateFile(name, edition, true, "- {name: same, when: summary == seen, then: approve}") + derive
+		source := lateFile(name, true, rule) + derive
 		r := mustBacktest(t, server.Conn, &appv1.BacktestAppRequest{Source: source}).Report
 		if same := r.Rules[1]; same.Matched != payments || r.Stopped.Events == 0 {
-			t.Errorf("%q: %d of %d rows have the live features; stopped: %v", edition, same.Matched, payments, r.Stopped)
+			t.Errorf("%s: %d of %d rows have the live features; stopped: %v", rule, same.Matched, payments, r.Stopped)
 		}
 	}
 }

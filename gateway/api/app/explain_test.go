@@ -13,8 +13,9 @@ import (
 func TestExplainFindsADecisionAtOnce(t *testing.T) {
 	_, c := serveGuardedShop(t)
 	for i := range 50 {
+		sale := fmt.Sprintf(`{"user":"%d","cents":1}`, i)
 		res, err := c.SendEvents(t.Context(),
-			&appv1.SendEventsRequest{App: "shop", Event: "sale", Events: []string{fmt.Sprintf(`{"user":"%d"}`, i)}})
+			&appv1.SendEventsRequest{App: "shop", Event: "sale", Events: []string{sale}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -32,8 +33,8 @@ func TestExplainOverHTTP(t *testing.T) {
 	w.expect(explain+id, "", 404, `no sale with the id \"a/../b\" is known`)
 	c.Send("fraud_label", `{"id":"a/../b","at":1700000060}`)
 	w.expect(explain+id, "", 404, "only a label has arrived")
-	c.Send("sale", saleOf(id, 500), `{"id":"x","user":"x"}`)
-	c.Send("sale", `{"id":"a/../b","user":"other"}`)
+	c.Send("sale", saleOf(id, 500), `{"id":"x","user":"x","cents":1}`)
+	c.Send("sale", `{"id":"a/../b","user":"other","cents":1}`)
 	c.Apply(strings.NewReplacer("sales:", "n:", "100", "900", "  sale: {rules", "  visit: {}\n  sale: {rules",
 		"entities:", "  visit: {fields: {id: string}, id: id}\nentities:").Replace(guardedShop))
 

@@ -189,7 +189,7 @@ func TestEntityTable(t *testing.T) {
 	f := start(t, payments)
 	f.sendFew()
 	f.expect("SELECT key, card, tries_1d, spend, amounts, homes FROM pay_card ORDER BY key",
-		`a/b a/b 0 NULL 1 NULL; ada ada 0 NULL 3 ["Oslo"]`)
+		`a/b a/b 0 0 1 NULL; ada ada 0 0 3 ["Oslo"]`)
 	f.expect(`SELECT * FROM "entity:pay/visit" WHERE _at = '2019-07-01T14:01+02:00' ORDER BY 1`,
 		"ada/7 ada 7 100; ada/8 ada 8 20")
 	f.expect("SELECT latest FROM pay_shop WHERE key = 7 AND latest > '2019-07-01T12:30Z'", "2019-07-01 13:00:00")
@@ -236,13 +236,13 @@ func TestTablesFollowVersions(t *testing.T) {
 	f.AwaitBackfill()
 	f.Send("payment", payment(5, 2*time.Hour, "ada", 7, 1))
 	f.expect("SELECT revenue FROM pay_shop WHERE key = '7'", "601")
-	f.expect("SELECT shop_revenue FROM pay_payment_features WHERE shop = 7", "NULL; 100; 600")
+	f.expect("SELECT shop_revenue FROM pay_payment_features WHERE shop = 7", "0; 100; 600")
 
 	f.at = before
-	f.expect("SELECT shop_revenue FROM pay_payment_features WHERE shop = 7", "NULL; 100")
+	f.expect("SELECT shop_revenue FROM pay_payment_features WHERE shop = 7", "0; 100")
 	f.expect("SELECT sales FROM pay_shop WHERE key = '7'", "2")
 	f.expect("SELECT revenue FROM pay_shop", "HISTORY_EXPIRED a value of pay_shop.revenue is incomplete*")
-	f.expect("SELECT revenue, _incomplete FROM pay_shop WHERE key = '7'", `NULL ["revenue"]`)
+	f.expect("SELECT revenue, _incomplete FROM pay_shop WHERE key = '7'", `0 ["revenue"]`)
 	f.at = timestamppb.New(time.Now().Add(time.Hour))
 	f.expect("SELECT id FROM pay_payment_features", "INVALID_TIME*")
 

@@ -18,7 +18,10 @@ import (
 const extremes = `
 app: pay
 events:
-  payment: {fields: {id: int, card: string, cents: int, fee: double, note: string, born: time}, id: id}
+  payment:
+    fields: {id: int, card: string, cents: {type: int, required: false, signed: true}, fee: double, note: string,
+      born: time}
+    id: id
 entities:
   card:
     key: card

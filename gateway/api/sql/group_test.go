@@ -39,7 +39,8 @@ events:
   payment:
     id: id
     time: at
-    fields: {id: int, at: time, paid: time, card: string, shop: string, cents: int, fee: double, web: bool,
+    fields: {id: int, at: time, paid: time, card: string, shop: string, web: bool,
+      cents: {type: int, required: false}, fee: {type: double, required: false},
       code: string, zip: {type: string, from: [zip, to.zip]}, item: {type: int, from: items.0}}
 entities:
   card:
@@ -87,7 +88,7 @@ func startGrouped(t *testing.T) *groupFixture {
 }
 
 func (f *groupFixture) applyWithModel(source string) {
-	f.must(f.ApplyApp(f.T.Context(), &appv1.ApplyAppRequest{Source: source,
+	f.must(f.ApplyApp(f.T.Context(), &appv1.ApplyAppRequest{Source: source, Confirm: true,
 		Files: []*appv1.ModelFile{{Path: "m.txt", Data: []byte(postcodeModel)}}}))
 	f.AwaitBackfill()
 }
@@ -218,7 +219,7 @@ func TestGroupsEqualRows(t *testing.T) {
 	check("split, retracted and erased")
 
 	testapp.Compact(t, f.server.Conn)
-	f.applyWithModel(strings.NewReplacer("code: string", "code: int", "cents: int", "cents: double",
+	f.applyWithModel(strings.NewReplacer("code: string", "code: int", "cents: {type: int", "cents: {type: double",
 		"from: items.0", "from: [other, code]").Replace(groupedApp))
 	check("edited")
 	f.at = past

@@ -11,7 +11,7 @@ The app:
       - {send: fraud_label, with: {id: p3}}
       - {send: payment, with: {id: p4, card: ada, cents: 1}, expect: {rule: charged_back}}
     a negative amount does not raise the limit:
-      - {send: payment, with: {id: p1, card: ada, cents: -500}}
+      - {send: payment, with: {id: p1, card: ada, cents: -500}, expect: {refused: is negative}}
       - {send: payment, with: {id: p2, card: ada, cents: 100001}, expect: {rule: limit}}
     a chargeback of an old payment stops the card:
       - {send: payment, with: {id: p1, card: ada, cents: 1}}

@@ -4,5 +4,5 @@ Install:
       - {send: payment, with: {id: p1, card: ada, cents: 1001}, expect: {rule: limit}}
       - {send: payment, with: {id: p2, card: ada, cents: 1000}, expect: {outcome: approve, failed: []}}
     a negative amount does not raise the limit:
-      - {send: payment, with: {id: p1, card: ada, cents: -500}}
+      - {send: payment, with: {id: p1, card: ada, cents: -500}, expect: {refused: is negative}}
       - {send: payment, with: {id: p2, card: ada, cents: 1001}, expect: {rule: limit}}

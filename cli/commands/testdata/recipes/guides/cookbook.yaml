@@ -8,7 +8,7 @@ Daily spending limit:
       - {send: payment, with: {card: ada, cents: 50000}, expect: {outcome: approve, failed: []}}
       - {send: payment, with: {card: bob, cents: 50001}, expect: {rule: limit}}
     a negative amount does not raise the limit:
-      - {send: payment, with: {card: ada, cents: -500}}
+      - {send: payment, with: {card: ada, cents: -500}, expect: {refused: is negative}}
       - {send: payment, with: {card: ada, cents: 50001}, expect: {rule: limit}}
 Limit that resets at midnight:
   tests:
@@ -16,7 +16,7 @@ Limit that resets at midnight:
       - {send: payment, with: {card: ada, cents: 50001, at: $now}, expect: {rule: limit}}
       - {send: payment, with: {card: ada, cents: 50000, at: $now}, expect: {outcome: approve, failed: []}}
     a negative amount does not raise the limit:
-      - {send: payment, with: {card: ada, cents: -500, at: $now}}
+      - {send: payment, with: {card: ada, cents: -500, at: $now}, expect: {refused: is negative}}
       - {send: payment, with: {card: ada, cents: 50001, at: $now}, expect: {rule: limit}}
     a day of 25 hours:
       - {send: payment, with: {card: ada, cents: 50000, at: $now}, at: 2026-10-25T00:00:00+02:00, expect: {outcome: approve}}
@@ -55,7 +55,7 @@ Limit across currencies:
       - {send: payment, with: {id: p2, card: bob, firm: b, cents: 80001, currency: EUR}, expect: {matched: [card_limit, firm_limit]}}
     a negative amount does not raise the limit:
       - {list: rates, entries: {EUR: {eur: 1}}}
-      - {send: payment, with: {id: p1, card: ada, cents: -500, firm: a, currency: EUR}}
+      - {send: payment, with: {id: p1, card: ada, cents: -500, firm: a, currency: EUR}, expect: {refused: is negative}}
       - {send: payment, with: {id: p2, card: ada, cents: 1, firm: a, currency: EUR}, expect: {features: {card.spent: 0, firm.spent: 0}}}
 Refund abuse:
   tests:

@@ -14,7 +14,7 @@ A payment's life:
       - {get: card, key: ada, expect: {features: {spent: 900, refunded: 200, frauds: 1}}}
     a negative amount does not raise the limit:
       - {list: rates, entries: {EUR: {eur: 1}}}
-      - {send: payment, with: {id: p1, card: ada, cents: -500, currency: EUR}}
+      - {send: payment, with: {id: p1, card: ada, cents: -500, currency: EUR}, expect: {refused: is negative}}
       - {send: payment, with: {id: p2, card: ada, cents: 100001, currency: EUR}, expect: {rule: limit}}
     a dispute of an old payment counts:
       - {list: rates, entries: {EUR: {eur: 1}}}

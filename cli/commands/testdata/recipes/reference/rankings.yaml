@@ -22,14 +22,6 @@ Products and sizes:
       - {rank: home, with: {visitor: ada, items: [size1, size2]}, expect: {items: [size1]}}
       - {send: order, with: {visitor: ada, item: size3}}
       - {rank: home, with: {visitor: ada, items: [size1, size2]}, expect: {items: []}}
-Requests:
-  events: {ban: {fields: {visitor: string, item: string}}, home: {fields: {visitor: string}}}
-  entities: {item: {key: item, features: {bans: {count: ban}}}}
-  tests:
-    a new key:
-      - {rank: home, with: {visitor: ada, items: [cap, tee]}, expect: {items: [cap, tee]}}
-      - {send: ban, with: {visitor: ada, item: cap}}
-      - {rank: home, with: {visitor: ada, items: [cap, tee]}, expect: {items: [tee]}}
 Hiding and pinning items:
   events: {view: {fields: {visitor: string, item: string}}, home: {fields: {visitor: string}}}
   entities:
