@@ -45,6 +45,37 @@ test('readers see each change with its author and message', async ({ page, secur
   await expectPresentable(page, 'app-versions-analyst');
 });
 
+test('a harmful apply or rollback shows its harms, and goes live once confirmed', async ({ page, secured, signIn }) => {
+  const name = 'harmed';
+  const apply = (request: object) => secured.client.call('app.v1.AppService/ApplyApp', request);
+  const dialog = page.getByRole('dialog');
+  async function confirm(verb: string, request: object, version: number) {
+    const { harms } = await apply({ ...request, dryRun: true });
+    expect(harms.join()).toContain('twice');
+    await button(page, `${verb}…`).click();
+    for (const harm of harms) await expect(dialog).toContainText(harm);
+    await expectPresentable(page, `app-harms-${version}`);
+    await button(page, 'Cancel').click();
+    const { app } = await secured.client.call('app.v1.AppService/GetApp', { app: name });
+    expect(app.history).toHaveLength(version - 1);
+    await button(page, `${verb}…`).click();
+    await button(page, 'Discard and apply').click();
+    await expect(page.getByText(`version ${version} is active`)).toBeVisible();
+  }
+  await apply({ source: appFile(name) });
+  await signIn(`admin:app/${name}`);
+
+  const source = appFile(name).replace('id: id', 'id: shop');
+  await page.goto(url('app', { name, tab: 'edit' }));
+  await page.getByLabel('File in YAML').fill(source);
+  await confirm('Apply', { source }, 2);
+
+  await page.goto(url('app', { name, tab: 'versions', version: '1' }));
+  const rollback = page.waitForRequest((r) => r.url().endsWith('/ApplyApp') && !r.postDataJSON().dryRun);
+  await confirm('Roll back', { rollbackApp: name, rollbackVersion: 1 }, 3);
+  expect(await (await (await rollback).response())!.json()).toMatchObject({ restores: 1 });
+});
+
 test('a replaced model file is a change', () => {
   const kept = { path: 'kept.json', digest: 'a' };
   const before = [kept, { path: 'risk.json', digest: 'b' }];
