@@ -38,7 +38,6 @@ const test = analystTest.extend<object, { bank: string }>({
 });
 
 const appFile = (name: string, bank: string) => `app: ${name}
-edition: 2
 events: {placed: {fields: {order: string, note: string}}}
 entities: {buyer: {key: order, features: {orders: {count: placed}}}}
 actors: {order: {file: order.star, events: {placed: order}}}
@@ -121,9 +120,9 @@ test('the editor checks endpoints and events', async ({ page, secured, bank, sig
   await editor.fill(source.replace('timeout: 1h', 'timeout: 2h'));
   await expect(page.getByRole('listitem').filter({ hasText: 'endpoint bank' })).toContainText('timeout: 2h');
   await editor.fill(source.replace('placed: order', 'placed: typo'));
-  await expect(panel(page, 'File').getByRole('listitem')).toContainText(/Line 5.*typo/s);
+  await expect(panel(page, 'File').getByRole('listitem')).toContainText(/Line 4.*typo/s);
   await editor.fill(source.replace(`${bank}/pay`, `${bank.replace('http', 'https')}/pay`));
-  await expect(panel(page, 'File').getByRole('listitem')).toContainText(/Line 6.*not on the allow list/s);
+  await expect(panel(page, 'File').getByRole('listitem')).toContainText(/Line 5.*not on the allow list/s);
   await expect(button(page, 'Apply…')).toBeDisabled();
 });
 

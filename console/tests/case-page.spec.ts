@@ -44,7 +44,6 @@ const features = {
 };
 
 const source = (app: string) => `app: ${app}
-edition: 2
 events:
   payment:
     fields: {id: string, at: time, card: string, device: string, payer: string, payee: string, cents: int,

@@ -2,7 +2,6 @@ import { expect, expectPresentable, panel, test, url } from './fixtures';
 
 const source = `
 app: nested
-edition: 2
 events:
   payment:
     fields:

@@ -3,7 +3,6 @@ import { expect, panel, test, url } from './fixtures';
 const app = 'paired';
 const source = `
 app: paired
-edition: 2
 events:
   view: {fields: {visitor: string, item: string, page: string}, owner: visitor}
 entities:

@@ -4,7 +4,6 @@ import { send } from './seed-app';
 
 const app = 'outlet';
 const source = `app: outlet
-edition: 2
 sources:
   shop: {verify: shopify, events: {products/update: catalog}}
 events:

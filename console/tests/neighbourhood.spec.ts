@@ -5,7 +5,6 @@ import { markup } from './seed';
 import { send } from './seed-app';
 
 const source = (app: string, labels: string) => `app: ${app}
-edition: 2
 events:
   payment: {fields: {id: string, card: string, device: string, shop: string, cents: int}, id: id}
 entities:

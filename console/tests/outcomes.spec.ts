@@ -8,7 +8,6 @@ import { markup } from './seed';
 import { send } from './seed-app';
 
 const file = `app: shop
-edition: 2
 events:
   order:
     fields: {id: string, at: time, card: string, value: double, currency: string}
@@ -198,7 +197,6 @@ test('an amount has the currency of its name, of the event, or of its conversion
 
 // The fields stopped and event_time take the names of built-in columns.
 const till = `app: till
-edition: 2
 events:
   payment:
     fields: {id: string, at: time, card: string, shop: string, cents: int, currency: string, stopped: bool, event_time: int}

@@ -2,7 +2,6 @@ import { expect, expectPresentable, panel, test, url } from './fixtures';
 
 const source = `
 app: fed
-edition: 2
 events:
   order: {fields: {user: string}}
   payment: {fields: {user: string}}

@@ -5,7 +5,6 @@ import { markup } from './seed';
 const app = 'ranked';
 const source = `
 app: ranked
-edition: 2
 events:
   catalog: {fields: {item: string, stock: int, title: string}}
   click: {fields: {list: string, item: string, cents: int, jpy_minor: int}}

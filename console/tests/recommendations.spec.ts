@@ -4,7 +4,6 @@ import { send } from './seed-app';
 
 const app = 'boutique';
 const source = `app: boutique
-edition: 2
 events:
   catalog: {fields: {item: string, parent: string, stock: int}}
   view: {fields: {visitor: string, item: string}, owner: visitor}

@@ -151,7 +151,7 @@ test('an entity has exact features, their past and its events, and can be blocke
   await dialog(page).getByLabel('Duration').selectOption('For a day');
   await dialog(page).getByRole('button', { name: 'Block' }).click();
   await expect(page.getByText(/blocked\s*until/)).toBeVisible();
-  const events = [JSON.stringify({ card: markup })];
+  const events = [JSON.stringify({ card: markup, cents: 1 })];
   const sent = await demo.client.call('app.v1.AppService/SendEvents', {
     app: 'listed',
     event: 'payment',

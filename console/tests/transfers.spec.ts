@@ -2,7 +2,6 @@ import { expect, expectPresentable, panel, test, url } from './fixtures';
 
 const app = 'bank';
 const source = `app: ${app}
-edition: 2
 events:
   transfer:
     id: id

@@ -2,8 +2,7 @@ import { button, expect, expectPresentable, panel, analystTest as test } from '.
 import { markup } from './seed';
 
 const source = `app: untrained
-edition: 2
-events: {payment: {fields: {id: string, card: string, cents: int}, id: id}}
+events: {payment: {fields: {id: string, card: string, cents: {type: int, required: false}}, id: id}}
 entities: {card: {key: card, features: {tries: {count: payment}}}}
 labels: {fraud: {of: payment}}
 models: {own: {learn: fraud}}
