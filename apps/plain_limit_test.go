@@ -94,6 +94,7 @@ func TestPlainLimitRefusesWhatWouldPassIt(t *testing.T) {
 			{`"cents":`, `"Cents":`, "the rule limit reads it", false},
 			{`"shop":`, `"shopId":`, "the rule limit reads it", false},
 			{`"card":"ada"`, `"card":" "`, "the rule fraud reads it", false},
+			{`"at":`, `"at":0,"was":`, "usually means unset", false},
 			{`"cents":`, `"cents":-`, "signed: true", false},
 			{`"cents":`, `"cents":-`, "<nil>", true},
 		} {

@@ -305,8 +305,14 @@ func moneyView(m *appv1.BacktestMoney) object {
 }
 
 func gainView(g *appv1.BacktestGain) object {
-	return object{"currency": g.Currency, "gain": g.Gain, "low": g.Low, "high": g.High, "events": g.Events,
-		"estimated": g.Estimated, "unknown": g.Unknown}
+	known := func(value float64) any {
+		if math.IsNaN(value) {
+			return nil
+		}
+		return value
+	}
+	return object{"currency": g.Currency, "gain": known(g.Gain), "low": known(g.Low), "high": known(g.High),
+		"events": g.Events, "estimated": g.Estimated, "unknown": g.Unknown}
 }
 
 func curveView(c *appv1.CostCurve) object {

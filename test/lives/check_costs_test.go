@@ -2,6 +2,7 @@ package lives_test
 
 import (
 	"fmt"
+	"math"
 	"regexp"
 	"slices"
 	"strings"
@@ -54,10 +55,10 @@ func (r *run) checkGain(b backtest, allowed []*model.Gain) {
 	narrow("the number of unknown changes", int(got.Unknown), func(g *model.Gain) any { return g.Young + g.Stopped })
 	narrow("the number of estimated changes", int(got.Estimated), func(*model.Gain) any { return 0 })
 	narrow("whether the gain is per month", b.Monthly, func(g *model.Gain) any { return g.Monthly })
-	narrow("whether the gain is unknown", len(b.Gains) > 0 && got.Gain == nil,
+	narrow("whether the gain is unknown", len(b.Gains) > 0 && math.IsNaN(got.Gain),
 		func(g *model.Gain) any { return g.Young+g.Stopped > 0 })
-	if got.Gain != nil {
-		narrow("the gain", *got.Gain, func(g *model.Gain) any { return g.Known })
+	if len(b.Gains) > 0 && !math.IsNaN(got.Gain) {
+		narrow("the gain", got.Gain, func(g *model.Gain) any { return g.Known })
 	}
 	narrow("the middle of the range", (got.GetLow()+got.GetHigh())/2,
 		func(g *model.Gain) any { return (g.Worst + g.Best) / 2 })

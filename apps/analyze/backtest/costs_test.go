@@ -263,7 +263,7 @@ func TestUnpricedGainIsAbsent(t *testing.T) {
 		"a model that has scored no event":     untrained.backtest(t, 0, 1, 60, "0.9", "0.5"),
 		"an unknown effect on 1 of the events": refunds.backtest(t, 0, 1, 60, "0.9", "0.5"),
 	} {
-		if !strings.Contains(r.Summary, want) || len(r.Gains) == 0 || r.Gains[len(r.Gains)-1].Gain != nil {
+		if !strings.Contains(r.Summary, want) || len(r.Gains) == 0 || !math.IsNaN(r.Gains[len(r.Gains)-1].Gain) {
 			t.Errorf("got %q and %v, want %q and no gain", r.Summary, r.Gains, want)
 		}
 	}

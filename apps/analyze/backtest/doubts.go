@@ -8,7 +8,6 @@ import (
 
 	"github.com/granary-dev/granary/internal/duration"
 	"github.com/granary-dev/granary/internal/monetary"
-	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
 func (r *reporter) doubt(format string, args ...any) {
@@ -20,12 +19,12 @@ func (r *reporter) addDoubts(p, all *pricing) {
 	out := r.report
 	if len(out.Gains) > 1 || p.isTooEarly() {
 		for _, g := range out.Gains[:min(len(out.Gains), maxSummaryCurrencies)] {
-			if g.Low != nil {
+			if !isUnpriced(g) {
 				r.doubt("the edit %s%s", effectOf(out, g), intervalOf(out, g))
 			}
 		}
 	}
-	if slices.ContainsFunc(p.gains, func(g *appv1.BacktestGain) bool { return g.Low == nil }) {
+	if slices.ContainsFunc(p.gains, isUnpriced) {
 		r.doubt("fee and review are in %s, the most frequent currency; to price the others, let decide.%s.amount name a "+
 			"derived value in one currency, such as eur_cents", cmp.Or(p.money[0].Currency, "(no currency)"), out.Event)
 	}

@@ -86,16 +86,19 @@ func (g *gain) report(currency string, scale float64) *appv1.BacktestGain {
 		variance += deviation * deviation
 	}
 	margin := float64(float32(z95 * math.Sqrt(max(0, variance)))) // the last digits depend on the order of the events
-	out := &appv1.BacktestGain{Currency: currency,
-		Low: new(scale * (g.expected - margin + g.low)), High: new(scale * (g.expected + margin + g.high)),
+	out := &appv1.BacktestGain{Currency: currency, Gain: math.NaN(),
+		Low: scale * (g.expected - margin + g.low), High: scale * (g.expected + margin + g.high),
 		Events: uint64(g.events), Estimated: uint64(g.estimated), Unknown: uint64(g.unknown())}
 	if out.Unknown == 0 {
-		out.Gain = new(scale * g.expected)
+		out.Gain = scale * g.expected
 	}
 	return out
 }
 
 // unpricedGain stands for changed events whose cost has no bounds.
 func unpricedGain(currency string, events uint64) *appv1.BacktestGain {
-	return &appv1.BacktestGain{Currency: currency, Events: events, Unknown: events}
+	return &appv1.BacktestGain{Currency: currency, Gain: math.NaN(), Low: math.NaN(), High: math.NaN(), Events: events,
+		Unknown: events}
 }
+
+func isUnpriced(g *appv1.BacktestGain) bool { return math.IsNaN(g.Low) }

@@ -116,7 +116,7 @@ func (p *pricing) standsFor(all *pricing) bool {
 	if !p.isMonthly() || share < minMature || p.changes.events < minDensity*share*all.changes.events {
 		return false
 	}
-	if len(p.gains) == 0 || p.gains[0].Low == nil {
+	if len(p.gains) == 0 || isUnpriced(p.gains[0]) {
 		return true
 	}
 	own, other := p.gains[0], all.gains[0]

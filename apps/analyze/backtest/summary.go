@@ -34,33 +34,33 @@ func (r *reporter) headline(p *pricing) string {
 	return "The edit " + strings.Join(effects, ", and ") + "."
 }
 
-func isUnclear(g *appv1.BacktestGain) bool { return g.GetLow() < 0 && g.GetHigh() > 0 }
+func isUnclear(g *appv1.BacktestGain) bool { return g.Low < 0 && g.High > 0 }
 
 // boundsOf returns the ends of an interval that excludes 0, the smaller sum first.
 func boundsOf(r *appv1.BacktestReport, g *appv1.BacktestGain) (least, most string) {
-	low, high := math.Abs(g.GetLow()), math.Abs(g.GetHigh())
+	low, high := math.Abs(g.Low), math.Abs(g.High)
 	return MoneyText(r, min(low, high), g.Currency), MoneyText(r, max(low, high), g.Currency)
 }
 
 func effectOf(r *appv1.BacktestReport, g *appv1.BacktestGain) string {
 	text := func(sum float64) string { return MoneyText(r, math.Abs(sum), g.Currency) }
 	verb := "gains"
-	if g.GetLow()+g.GetHigh() < 0 {
+	if g.Low+g.High < 0 {
 		verb = "loses"
 	}
 	switch least, most := boundsOf(r, g); {
-	case g.Low == nil && g.Currency == "":
+	case isUnpriced(g) && g.Currency == "":
 		return fmt.Sprintf("has an unknown effect on %s of the events", countText(float64(g.Events)))
-	case g.Low == nil:
+	case isUnpriced(g):
 		return "has an unknown effect in " + g.Currency
 	case g.Unknown > 0 && isUnclear(g):
-		return fmt.Sprintf("may lose up to %s or gain up to %s %s", text(g.GetLow()), text(g.GetHigh()), Period(r))
+		return fmt.Sprintf("may lose up to %s or gain up to %s %s", text(g.Low), text(g.High), Period(r))
 	case g.Unknown > 0:
 		return fmt.Sprintf("%s between %s and %s %s", verb, least, most, Period(r))
 	case isUnclear(g):
-		return fmt.Sprintf("%s about %s %s, which may be chance", verb, text(g.GetGain()), Period(r))
+		return fmt.Sprintf("%s about %s %s, which may be chance", verb, text(g.Gain), Period(r))
 	}
-	return fmt.Sprintf("%s about %s %s", verb, text(g.GetGain()), Period(r))
+	return fmt.Sprintf("%s about %s %s", verb, text(g.Gain), Period(r))
 }
 
 // intervalOf follows [effectOf]. It is empty if that has given bounds.
@@ -69,8 +69,8 @@ func intervalOf(r *appv1.BacktestReport, g *appv1.BacktestGain) string {
 	case g.Unknown > 0:
 		return ""
 	case isUnclear(g):
-		return fmt.Sprintf(" (95%% interval: a loss of %s to a gain of %s)", MoneyText(r, -g.GetLow(), g.Currency),
-			MoneyText(r, g.GetHigh(), g.Currency))
+		return fmt.Sprintf(" (95%% interval: a loss of %s to a gain of %s)", MoneyText(r, -g.Low, g.Currency),
+			MoneyText(r, g.High, g.Currency))
 	default:
 		return fmt.Sprintf(" (95%% interval: %s to %s)", least, most)
 	}

@@ -96,7 +96,7 @@ func (r *lateReplay) sharesLimit(e lateEvent) bool {
 func (b *Batch) mayHaveLateEvent(events []actors.Event) bool {
 	first, last := b.started, int64(0)
 	for i := range events {
-		at := cmp.Or(events[i].Time/1000, b.started)
+		at := cmp.Or(events[i].Time, b.started*1000) / 1000
 		first, last = min(first, at), max(last, at)
 	}
 	times := b.times()

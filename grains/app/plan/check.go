@@ -168,8 +168,11 @@ func absent(f *appv1.Field) *FieldError {
 		"the field with required: false", f.RequiredBy, lack)
 }
 
-// CheckLive refuses a checked event that is not history, if a negative amount of it would free a limit.
+// CheckLive refuses a checked event that is not history, if it would get around a limit.
 func (e *Event) CheckLive(row Row) *FieldError {
+	if e.file.Defaults > 0 && e.Time(row, 1) == 0 && slices.ContainsFunc(e.Targets, (*Target).HasGuard) {
+		return fieldError(e.EventSpec.Time, "is 0, which usually means unset; leave it out to use the time of arrival")
+	}
 	for i, f := range e.Fields {
 		if f.SummedBy == "" && f.Members == nil {
 			continue
@@ -194,7 +197,7 @@ func checkSign(f *appv1.Field, value any) (fault *FieldError) {
 	default:
 		if f.SummedBy != "" && InputOf(v, nil) < 0 {
 			fault = fieldError(f.Name, "is negative, which would lower the sum that the rule %s reads; send a refund as a "+
-				"label, past events as history, or declare the field with signed: true", f.SummedBy)
+				"label, or declare the field with signed: true", f.SummedBy)
 		}
 	}
 	return fault

@@ -927,12 +927,12 @@ type BacktestGain struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// As in TallyMoney.
 	Currency string `protobuf:"bytes,1,opt,name=currency,proto3" json:"currency,omitempty"`
-	// Absent if any event is unknown, or if the edit changes the rule of a model that has scored no event.
-	Gain *float64 `protobuf:"fixed64,2,opt,name=gain,proto3,oneof" json:"gain,omitempty"`
-	// The lower end of its 95% interval, plus the worst case of the unknown events. Absent if they have no price.
-	Low *float64 `protobuf:"fixed64,3,opt,name=low,proto3,oneof" json:"low,omitempty"`
-	// The upper end, plus their best case. Absent with low.
-	High *float64 `protobuf:"fixed64,4,opt,name=high,proto3,oneof" json:"high,omitempty"`
+	// NaN if any event is unknown, or if the edit changes the rule of a model that has scored no event.
+	Gain float64 `protobuf:"fixed64,2,opt,name=gain,proto3" json:"gain,omitempty"`
+	// The lower end of its 95% interval, plus the worst case of the unknown events. NaN if they have no price.
+	Low float64 `protobuf:"fixed64,3,opt,name=low,proto3" json:"low,omitempty"`
+	// The upper end, plus their best case. NaN with low.
+	High float64 `protobuf:"fixed64,4,opt,name=high,proto3" json:"high,omitempty"`
 	// The tested events that only one of the versions passes, reviews or stops.
 	Events uint64 `protobuf:"varint,5,opt,name=events,proto3" json:"events,omitempty"`
 	// Those of them whose labels are estimated.
@@ -981,22 +981,22 @@ func (x *BacktestGain) GetCurrency() string {
 }
 
 func (x *BacktestGain) GetGain() float64 {
-	if x != nil && x.Gain != nil {
-		return *x.Gain
+	if x != nil {
+		return x.Gain
 	}
 	return 0
 }
 
 func (x *BacktestGain) GetLow() float64 {
-	if x != nil && x.Low != nil {
-		return *x.Low
+	if x != nil {
+		return x.Low
 	}
 	return 0
 }
 
 func (x *BacktestGain) GetHigh() float64 {
-	if x != nil && x.High != nil {
-		return *x.High
+	if x != nil {
+		return x.High
 	}
 	return 0
 }
@@ -1905,18 +1905,15 @@ const file_granary_app_v1_backtest_proto_rawDesc = "" +
 	"\x05gains\x18\x18 \x03(\v2\x1c.granary.app.v1.BacktestGainR\x05gains\x121\n" +
 	"\x06curves\x18\x19 \x03(\v2\x19.granary.app.v1.CostCurveR\x06curves\x12\x18\n" +
 	"\amonthly\x18\x1a \x01(\bR\amonthly\x12\x16\n" +
-	"\x06doubts\x18\x1b \x03(\tR\x06doubts\"\xdd\x01\n" +
+	"\x06doubts\x18\x1b \x03(\tR\x06doubts\"\xb4\x01\n" +
 	"\fBacktestGain\x12\x1a\n" +
-	"\bcurrency\x18\x01 \x01(\tR\bcurrency\x12\x17\n" +
-	"\x04gain\x18\x02 \x01(\x01H\x00R\x04gain\x88\x01\x01\x12\x15\n" +
-	"\x03low\x18\x03 \x01(\x01H\x01R\x03low\x88\x01\x01\x12\x17\n" +
-	"\x04high\x18\x04 \x01(\x01H\x02R\x04high\x88\x01\x01\x12\x16\n" +
+	"\bcurrency\x18\x01 \x01(\tR\bcurrency\x12\x12\n" +
+	"\x04gain\x18\x02 \x01(\x01R\x04gain\x12\x10\n" +
+	"\x03low\x18\x03 \x01(\x01R\x03low\x12\x12\n" +
+	"\x04high\x18\x04 \x01(\x01R\x04high\x12\x16\n" +
 	"\x06events\x18\x05 \x01(\x04R\x06events\x12\x1c\n" +
 	"\testimated\x18\x06 \x01(\x04R\testimated\x12\x18\n" +
-	"\aunknown\x18\a \x01(\x04R\aunknownB\a\n" +
-	"\x05_gainB\x06\n" +
-	"\x04_lowB\a\n" +
-	"\x05_high\"\xcc\x01\n" +
+	"\aunknown\x18\a \x01(\x04R\aunknown\"\xcc\x01\n" +
 	"\tCostCurve\x12\x12\n" +
 	"\x04rule\x18\x01 \x01(\tR\x04rule\x12\x14\n" +
 	"\x05model\x18\x02 \x01(\tR\x05model\x12\x18\n" +
@@ -2075,7 +2072,6 @@ func file_granary_app_v1_backtest_proto_init() {
 	}
 	file_granary_app_v1_app_proto_init()
 	file_granary_app_v1_backtest_proto_msgTypes[2].OneofWrappers = []any{}
-	file_granary_app_v1_backtest_proto_msgTypes[7].OneofWrappers = []any{}
 	file_granary_app_v1_backtest_proto_msgTypes[16].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

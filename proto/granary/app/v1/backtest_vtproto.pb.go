@@ -857,21 +857,21 @@ func (m *BacktestGain) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i--
 		dAtA[i] = 0x28
 	}
-	if m.High != nil {
+	if m.High != 0 {
 		i -= 8
-		binary.LittleEndian.PutUint64(dAtA[i:], uint64(math.Float64bits(float64(*m.High))))
+		binary.LittleEndian.PutUint64(dAtA[i:], uint64(math.Float64bits(float64(m.High))))
 		i--
 		dAtA[i] = 0x21
 	}
-	if m.Low != nil {
+	if m.Low != 0 {
 		i -= 8
-		binary.LittleEndian.PutUint64(dAtA[i:], uint64(math.Float64bits(float64(*m.Low))))
+		binary.LittleEndian.PutUint64(dAtA[i:], uint64(math.Float64bits(float64(m.Low))))
 		i--
 		dAtA[i] = 0x19
 	}
-	if m.Gain != nil {
+	if m.Gain != 0 {
 		i -= 8
-		binary.LittleEndian.PutUint64(dAtA[i:], uint64(math.Float64bits(float64(*m.Gain))))
+		binary.LittleEndian.PutUint64(dAtA[i:], uint64(math.Float64bits(float64(m.Gain))))
 		i--
 		dAtA[i] = 0x11
 	}
@@ -1889,13 +1889,13 @@ func (m *BacktestGain) SizeVT() (n int) {
 	if l > 0 {
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
-	if m.Gain != nil {
+	if m.Gain != 0 {
 		n += 9
 	}
-	if m.Low != nil {
+	if m.Low != 0 {
 		n += 9
 	}
-	if m.High != nil {
+	if m.High != 0 {
 		n += 9
 	}
 	if m.Events != 0 {
@@ -2906,8 +2906,7 @@ func (m *BacktestGain) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			v = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
 			iNdEx += 8
-			v2 := float64(math.Float64frombits(v))
-			m.Gain = &v2
+			m.Gain = float64(math.Float64frombits(v))
 		case 3:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "Low")
@@ -2918,8 +2917,7 @@ func (m *BacktestGain) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			v = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
 			iNdEx += 8
-			v2 := float64(math.Float64frombits(v))
-			m.Low = &v2
+			m.Low = float64(math.Float64frombits(v))
 		case 4:
 			if wireType != 1 {
 				return decode.WrongType(wireType, "High")
@@ -2930,8 +2928,7 @@ func (m *BacktestGain) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			v = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
 			iNdEx += 8
-			v2 := float64(math.Float64frombits(v))
-			m.High = &v2
+			m.High = float64(math.Float64frombits(v))
 		case 5:
 			if m.Events, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Events"); err != nil {
 				return err
