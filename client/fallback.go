@@ -5,6 +5,7 @@ import (
 	"container/list"
 	"crypto/sha256"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -82,6 +83,7 @@ func (f *Fallback) Decide(res *appv1.SendEventsResponse, err error, p Payment) (
 	defer f.mu.Unlock()
 	var keys []digest
 	for entity, key := range p.Keys {
+		key = strings.TrimSpace(key)
 		if key == "" {
 			continue
 		}
@@ -90,6 +92,7 @@ func (f *Fallback) Decide(res *appv1.SendEventsResponse, err error, p Payment) (
 			f.renew(keys[len(keys)-1]).declined = true
 		}
 	}
+	p.ID = strings.TrimSpace(p.ID)
 	switch {
 	case declined:
 		return decision.Outcome, nil

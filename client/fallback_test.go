@@ -2,6 +2,7 @@ package client
 
 import (
 	"encoding/json"
+	"fmt"
 	"os"
 	"strconv"
 	"sync"
@@ -39,7 +40,9 @@ func resultNamed(name string) (*appv1.SendEventsResponse, error) {
 
 func TestFallback(t *testing.T) {
 	var cases map[string][]struct {
-		Payment
+		ID           string
+		Amount       json.Number
+		Keys         map[string]any
 		Result, Want string
 		WaitHours    int
 	}
@@ -56,7 +59,12 @@ func TestFallback(t *testing.T) {
 			for i, step := range steps {
 				time.Sleep(time.Duration(step.WaitHours) * time.Hour)
 				res, err := resultNamed(step.Result)
-				outcome, err := f.Decide(res, err, step.Payment)
+				amount, _ := step.Amount.Float64()
+				payment := Payment{ID: step.ID, Amount: int64(amount), Keys: map[string]string{}}
+				for entity, key := range step.Keys {
+					payment.Keys[entity] = fmt.Sprint(key)
+				}
+				outcome, err := f.Decide(res, err, payment)
 				if err != nil {
 					outcome = "error"
 				}

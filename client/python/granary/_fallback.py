@@ -1,7 +1,6 @@
 """Outcomes for payments without a reliable decision. The Go and TypeScript clients have the same logic."""
 
 import hashlib
-import numbers
 import os
 import threading
 import time
@@ -39,7 +38,9 @@ class Fallback:
         self._allowance, self._payments, self._period, self._max_keys = allowance, payments, period, max_keys
         self._usage: OrderedDict[bytes, _Usage] = OrderedDict()
 
-    def decide(self, result: Decision | GranaryError, *, id: Id, amount: int, keys: Mapping[str, Id | None]) -> str:
+    def decide(
+        self, result: Decision | GranaryError, *, id: Id, amount: float | str, keys: Mapping[str, Id | float | None]
+    ) -> str:
         """Return the outcome to act on. Pass every decision and error of `App.decide`, so that declines are remembered.
 
         `keys` has the payment's keys by entity. Leave out those that many customers share, such as a shop. An error
@@ -49,7 +50,8 @@ class Fallback:
             raise result
         if isinstance(result, Decision) and not _declines(result) and not _doubtful(result):
             return result.outcome
-        hashes = {entity: _hash(entity, key) for entity, key in keys.items() if key not in (None, "")}
+        hashes = {entity: _hash(entity, _text(key)) for entity, key in keys.items() if _text(key)}
+        units = _units(amount)
         with _lock:
             if isinstance(result, Decision) and _declines(result):
                 for key in hashes.values():
@@ -57,9 +59,9 @@ class Fallback:
                 return result.outcome
             if isinstance(result, GranaryError) and result.overloaded in hashes:
                 self._renew(hashes[result.overloaded]).declined = True
-            if not hashes or id in (None, "") or not isinstance(amount, numbers.Integral) or amount < 0:
+            if not hashes or not _text(id) or units < 0:
                 return "decline"
-            return self._spend(list(hashes.values()), _hash(id, amount), int(amount))
+            return self._spend(list(hashes.values()), _hash(_text(id), units), units)
 
     def _spend(self, keys: list[bytes], payment: bytes, amount: int) -> str:
         outcomes = {self._judge(self._find(key), payment, amount) for key in keys}
@@ -100,6 +102,22 @@ def _declines(decision: Decision) -> bool:
 
 def _doubtful(decision: Decision) -> bool:
     return decision.degraded and decision.outcome == "approve"
+
+
+def _text(value: object) -> str:
+    """Read a key as a node does. An absent one is empty."""
+    if isinstance(value, float) and value.is_integer():
+        value = int(value)
+    return "" if value is None else str(value).strip()
+
+
+def _units(amount: object) -> int:
+    """Return -1 for an amount that is not whole."""
+    try:
+        number = float(str(amount))
+    except ValueError:
+        return -1
+    return int(number) if number.is_integer() else -1
 
 
 def _hash(first: object, second: object) -> bytes:

@@ -40,7 +40,7 @@ class Fallback(unittest.TestCase):
                     self.assertEqual(outcome, step["want"], step)
 
     def test_an_amount_that_is_no_integer_is_declined(self):
-        for amount in (None, "1", float("nan")):
+        for amount in (None, " ", "x", 1.5, True, float("nan")):
             outcome = granary.Fallback(100).decide(RESULTS["unavailable"], id=1, amount=amount, keys={"card": "a"})
             self.assertEqual(outcome, "decline")
 

@@ -18,8 +18,8 @@ export interface FallbackOptions {
 
 export interface Payment {
   id: Id;
-  /** An integer, in the unit of the allowance. */
-  amount: number;
+  /** An integer or its text, in the unit of the allowance. */
+  amount: number | string | bigint;
   /** The keys by entity. Leave out those that many customers share, such as a shop. */
   keys: Record<string, Id | null | undefined>;
 }
@@ -47,7 +47,7 @@ export class Fallback {
    */
   decide(result: Decision | Error, { id, amount, keys }: Payment): string {
     if (result instanceof InvalidArgument || result instanceof AlreadyExists) throw result;
-    const present = Object.entries(keys).filter(([, key]) => isSet(key));
+    const present = Object.entries(keys).filter(([, key]) => text(key));
     const hashes = () => present.map(([entity, key]) => hash(entity, key!));
     if (result instanceof GranaryError) {
       const flooder = present.find(([entity]) => entity === result.overloaded);
@@ -60,8 +60,9 @@ export class Fallback {
     } else if (!result.degraded || result.outcome !== 'approve') {
       return result.outcome;
     }
-    if (!present.length || !isSet(id) || !Number.isSafeInteger(amount) || amount < 0) return 'decline';
-    return this.#spend(hashes(), hash(id, amount), amount);
+    const units = Number(text(amount) || NaN);
+    if (!present.length || !text(id) || !Number.isSafeInteger(units) || units < 0) return 'decline';
+    return this.#spend(hashes(), hash(id, units), units);
   }
 
   #spend(keys: string[], payment: string, amount: number): string {
@@ -101,11 +102,13 @@ export class Fallback {
   }
 }
 
-function isSet(value: Id | null | undefined): boolean {
-  return (value ?? '') !== '';
+/** Reads a key as a node does, for which U+0085 is a space too. An absent one is empty. */
+function text(value: Id | null | undefined): string {
+  return `${value ?? ''}`.replaceAll('\u0085', ' ').trim();
 }
 
 /** Bounds the memory of a long key. */
 function hash(first: Id, second: Id): string {
-  return createHash('sha256').update(`${first}\0${second}`).digest('base64');
+  const both = `${text(first)}\0${text(second)}`;
+  return createHash('sha256').update(both).digest('base64');
 }

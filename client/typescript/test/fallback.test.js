@@ -34,7 +34,7 @@ test("a fault of the caller's is not approved", () => {
   const fallback = new Fallback({ allowance: 100 });
   const payment = { id: 1, amount: 1, keys: { card: 'a' } };
   assert.throws(() => fallback.decide(new TypeError(), payment), TypeError);
-  for (const amount of [undefined, '1', NaN]) {
+  for (const amount of [undefined, null, ' ', 'x', 1.5, true, NaN]) {
     assert.equal(fallback.decide(results.unavailable, { ...payment, amount }), 'decline');
   }
 });
