@@ -158,6 +158,10 @@ func TestFeeds(t *testing.T) {
 		"Google by group": {"stock: int, price: double", googleTSV, "item_group_id", "a 1 1200; b 1 12"},
 		"RSS":             {storeFields, googleRSS, "", lamps},
 		"Atom":            {storeFields, googleAtom, "", "b 1 12 Home b"},
+		"Google without groups": {"stock: int, parent: string", "id\tlink\tavailability\na\tx\tin_stock\n", "",
+			"a 1 -"},
+		"Google records without groups": {storeFields, "id,title,price,availability,product_type\na,A,1 EUR,in_stock,Home\n" +
+			"b,B,2 EUR,in_stock,\n", "", "a 1 1 Home a; b 1 2 - b"},
 		"RSS after a sale": {"stock: int, sale_price: double", googleAtom, "", "b 1 -; no column for the field sale_price, " +
 			"so every row would clear it; pass --map sale_price=COLUMN, or --map sale_price= if the file has none"},
 		"bad price of a variant": {"stock: int", oldShopify + "a,A,,,,S,,shopify,1,,1,,active\na,,,,,M,,shopify,1,,#REF!,,\n",

@@ -230,8 +230,9 @@ func (a *appParser) checkMatched(t *tabular.Table) error {
 		return fmt.Errorf("no column for the label's value; found: %s; pass --map value=COLUMN, or --set value=true if "+
 			"every row is true", tabular.List(t.Header))
 	}
-	t.Columns = slices.DeleteFunc(t.Columns, func(c *tabular.Column) bool { // a file need not have the implicit field
-		return s.declared.Replaces && c.Field == spec.Delisted && !c.Present()
+	t.Columns = slices.DeleteFunc(t.Columns, func(c *tabular.Column) bool { // a file need not have these
+		isGroup := t.Feed != nil && t.Feed.Format == tabular.GoogleMerchant && tabular.Normalize(c.Field) == "parent"
+		return !c.Present() && (isGroup || s.declared.Replaces && c.Field == spec.Delisted)
 	})
 	for _, c := range t.Columns {
 		if c.Present() || t.Given(c.Field) || a.labelled && c.Field == s.declared.Id || slices.Contains(a.labels, c) {

@@ -31,6 +31,9 @@ func (r *Recommender) examineFeed(ctx context.Context, in io.ReaderAt, t *tabula
 			f.Subject, f.Paths = true, [][]string{{key.Name}}
 		case "parent":
 			f.Hint = merged
+			if t.Feed.Format == tabular.GoogleMerchant && t.Feed.Group == "" {
+				f.Computed = ""
+			}
 		}
 	}
 	d.columns = nil

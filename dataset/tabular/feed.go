@@ -156,7 +156,8 @@ func (f *feedReader) chooseComputed() {
 	if f.status != "" && !f.has("delisted") {
 		f.computed = append(f.computed, FeedHidden)
 	}
-	if f.has(f.group, "parent") {
+	// Categories mark whole records. Without a column of groups, each of those is its own.
+	if f.has(f.group, "parent") || f.name == GoogleMerchant && f.has(f.categories...) {
 		f.computed = append(f.computed, FeedGroup)
 	}
 	if f.has("saleprice") {

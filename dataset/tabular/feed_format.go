@@ -68,7 +68,7 @@ var feedFormats = []*feedFormat{{
 	status:          "Published",
 	describe:        describeWooCommerce,
 }, {
-	name: "Google Merchant",
+	name: GoogleMerchant,
 	signatures: []string{"id availability link", "id availability imagelink", "id availability itemgroupid",
 		"id availability title price"},
 	synonyms:        []string{"quantity stock"},
@@ -81,6 +81,9 @@ var feedFormats = []*feedFormat{{
 	splitCategories: splitProductTypes,
 	describe:        describeGoogle,
 }}
+
+// GoogleMerchant is the [Feed.Format] in which the column of groups is optional.
+const GoogleMerchant = "Google Merchant"
 
 var commaSeparated = regexp.MustCompile(`(?:\\,|[^,])+`)
 
