@@ -28,8 +28,11 @@ func (c *Catalog) schema(table string) (columns []sqlcheck.Column) {
 		return nil
 	}
 	for _, own := range t.columns {
-		columns = append(columns, sqlcheck.Column{Name: own.name, Type: declaredTypes[own.declared], Hidden: own.hidden,
-			Choices: own.choices})
+		declared := declaredTypes[own.declared]
+		if t.Type == sqlv1.TableType_TABLE_TYPE_TOPIC && own.name == "data" { // a message may be a number
+			declared = sqlv1.ColumnType_COLUMN_TYPE_UNSPECIFIED
+		}
+		columns = append(columns, sqlcheck.Column{Name: own.name, Type: declared, Hidden: own.hidden, Choices: own.choices})
 	}
 	return columns
 }

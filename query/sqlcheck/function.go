@@ -71,6 +71,9 @@ func (c *checker) numericCall(e *ast.FuncCall, name string, args []value) value 
 		return c.refuse(e, "%s takes numbers, but a time is text; pass unixepoch(%v), or use date_trunc", name, e.Args[i])
 	}
 	switch first := argument(args, 0); {
+	case first.class == text && first.affinity && (name == "sum" || name == "avg" || name == "total"):
+		return c.refuse(e, "%s takes numbers, and counts other text as 0; use count, or CAST(%v AS REAL) if the text "+
+			"is a number", name, e.Args[0])
 	case name == "round" && len(args) == 2 && isNegative(e.Args[1]):
 		return c.refuse(e, "round ignores negative digits; for thousands, write round((%v) / 1000.0) * 1000", e.Args[0])
 	case first.isInteger() && (name == "sum" || name == "abs"):

@@ -90,6 +90,7 @@ func renamed(columns []column, names []*ast.Ident) []column {
 func union(a, b []column) (out []column) {
 	for i := range min(len(a), len(b)) {
 		out = append(out, column{name: a[i].name, origin: a[i].origin, value: either(a[i].value, b[i].value)})
+		out[i].mature = cmp.Or(a[i].mature, b[i].mature)
 	}
 	return out
 }

@@ -37,6 +37,9 @@ type Report struct {
 	Timestamps []int
 	// MixedTimes has the offsets at which results end that USING or a compound may compare with times of another form.
 	MixedTimes []int
+	// YoungLabels has the result columns with the labels of single rows, by index, unless the statement names their
+	// column of mature rows. The values are the names of those columns.
+	YoungLabels map[int]string
 }
 
 // Check takes a statement that SQLite has accepted. Parameters may be missing.
@@ -53,7 +56,11 @@ func Check(statement string, schema Schema, parameters []*sqlv1.Parameter) Repor
 		c.visit(&scope{}, parsed[0])
 		return c.Report
 	}
+	c.YoungLabels = map[int]string{}
 	for i, result := range c.query(&scope{}, query, nil) {
+		if result.mature != "" && !result.total && !c.names[strings.ToLower(result.mature)] {
+			c.YoungLabels[i] = result.mature
+		}
 		if result.timestamp {
 			c.Timestamps = append(c.Timestamps, i)
 		}
