@@ -44,6 +44,9 @@ func decisionHarms(before, after *appv1.Spec) (harms texts) {
 			harms.add("%s events are no longer decided, so no rule or block stops them", old.Name)
 			continue
 		}
+		if hasStoppingRule(old) && !hasStoppingRule(d) && !spec.Stops(d, d.Otherwise) {
+			harms.add("no live rule stops %s events any more; only a block does", d.Name)
+		}
 		known := append(spec.Outcomes(old), spec.Approve, spec.Review)
 		for _, outcome := range spec.Outcomes(d) {
 			if !slices.Contains(known, outcome) && !spec.Stops(d, outcome) {
@@ -53,6 +56,10 @@ func decisionHarms(before, after *appv1.Spec) (harms texts) {
 		}
 	}
 	return harms
+}
+
+func hasStoppingRule(d *appv1.DecideSpec) bool {
+	return slices.ContainsFunc(d.Rules, func(r *appv1.RuleSpec) bool { return !r.Shadow && spec.Stops(d, r.Then) })
 }
 
 func labelHarms(before, after *appv1.Spec) (harms texts) {
@@ -89,22 +96,46 @@ func eventHarms(before, after *appv1.Spec) (harms texts) {
 			harms.add("the stored %s events also become whole records, so a partial update clears the other fields; "+
 				"send every record again in full", old.Name)
 		}
+		harms = append(harms, timeHarms(old, event)...)
 		for _, was := range old.Fields {
 			field := spec.Find(event.Fields, was.Name)
 			if field == nil || field.Value != "" {
 				continue
 			}
-			paths := spec.Paths(field)
-			for _, path := range spec.Paths(was) {
-				if !slices.ContainsFunc(paths, func(p []string) bool { return slices.Equal(p, path) }) {
-					harms.add("%s.%s is no longer read from %s, so the stored events that have it there lose it, also in "+
-						"its features; to keep it, write from: [%s, %[3]s]", old.Name, was.Name, spec.JoinPath(path),
-						spec.JoinPath(paths[0]))
-				}
+			for _, path := range lostPaths(was, field) {
+				harms.add("%s.%s is no longer read from %s, so the stored events that have it there lose it, also in "+
+					"its features; to keep it, write from: [%s, %[3]s]", old.Name, was.Name, spec.JoinPath(path),
+					spec.JoinPath(spec.Paths(field)[0]))
 			}
 		}
 	}
 	return harms
+}
+
+// timeHarms finds a time that is dropped or taken from another field. It skips the events that inherit their time.
+func timeHarms(old, event *appv1.EventSpec) (harms texts) {
+	if old.Time == "" || old.Time == event.Time || event.Parent != "" || event.Timer != nil || event.ShownBy != "" {
+		return nil
+	}
+	const moves = "so the stored events move in time, and the windows of their features change"
+	field := spec.Find(event.Fields, event.Time)
+	if field == nil {
+		harms.add("%s events no longer have a time of their own, %s; to prevent that, keep time: %s", old.Name, moves,
+			old.Time)
+		return harms
+	}
+	for _, path := range lostPaths(spec.Find(old.Fields, old.Time), field) {
+		harms.add("the time of %s events is no longer read from %s, %s; to prevent that, give %s from: [%s, %[2]s]",
+			old.Name, spec.JoinPath(path), moves, field.Name, spec.JoinPath(spec.Paths(field)[0]))
+	}
+	return harms
+}
+
+// lostPaths returns the paths of a field that its successor does not read.
+func lostPaths(was, now *appv1.Field) [][]string {
+	return slices.DeleteFunc(spec.Paths(was), func(path []string) bool {
+		return slices.ContainsFunc(spec.Paths(now), func(p []string) bool { return slices.Equal(p, path) })
+	})
 }
 
 // ownerHarms finds the events that move to another owner, which does not know their ids.

@@ -70,7 +70,7 @@ func TestOrdinaryEditsHaveNoHarms(t *testing.T) {
 		{"over: 1d", "over: 7d"},
 		{"      unused: {max: pay.cents}\n", ""},
 		{"spent", "total"},
-		{"then: decline", "then: review"},
+		{"decline}", "review}, {name: big, when: cents > 9, then: decline}"},
 		{"cents: int", "cents: int, tip: int", "unused: {", "tips: {sum: pay.tip}\n      unused: {",
 			"card.bad > 0", "card.tips > 9"},
 		{"cents: int", "amount: {type: int, from: [amount, cents]}", "cents", "amount"},
@@ -110,6 +110,31 @@ func TestHarmsOfEdits(t *testing.T) {
 	} {
 		if got := fmt.Sprint(Harms(app, edited(t, app, shop, edits...))); !strings.Contains(got, want) {
 			t.Errorf("%q: got %s, want %q", edits, got, want)
+		}
+	}
+}
+
+func TestHarmsOfTimesAndStops(t *testing.T) {
+	const source = `app: a
+events:
+  pay: {fields: {card: string, at: time, cents: int}, time: at}
+  idle: {after: pay, wait: 1h, per: card}
+entities: {card: {key: card, features: {spent: {sum: pay.cents, over: 1d}}}}
+decide: {pay: {rules: [{name: limit, when: card.spent > 9, then: decline}]}}`
+	app := stored(t, source)
+	for _, c := range [][]string{
+		{"give ts from: [ts, at]", "at: time", "ts: time", "time: at", "time: ts"},
+		{"give ts from: [ts, at]", "at: time", "at: time, ts: time", "time: at", "time: ts"},
+		{"keep time: at", ", time: at", ""},
+		{"", "at: time", "ts: {type: time, from: [ts, at]}", "time: at", "time: ts"},
+		{"no live rule stops pay", "{name: limit, when: card.spent > 9, then: decline}", ""},
+		{"no live rule stops pay", "decline", "decline, shadow: true"},
+		{"no live rule stops pay", "decline", "review"},
+		{"", "> 9, then: decline}]", "<= 9, then: approve}], otherwise: decline"},
+	} {
+		got := Harms(app, edited(t, app, source, c[1:]...))
+		if len(got) != min(1, len(c[0])) || !strings.Contains(fmt.Sprint(got), c[0]) {
+			t.Errorf("%q: got %q, want %q", c[1:], got, c[0])
 		}
 	}
 }
