@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -68,6 +69,10 @@ func (pub *publisher) prepare(ctx context.Context, req *appv1.SendEventsRequest)
 	pub.metrics.events.Add(float64(len(req.GetEvents())))
 	batch, err := pub.apps.Ingest.Prepare(ctx, req)
 	if err != nil {
+		shared, ok := errors.AsType[*ingest.SharedIDError](err)
+		if ok && pub.guard.Visible(ctx, api.Target{App: req.App}) {
+			return nil, shared.WithOwners
+		}
 		return nil, err
 	}
 	if !req.ListConflicts {

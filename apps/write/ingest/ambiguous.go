@@ -1,15 +1,16 @@
 package ingest
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/apps/registry"
 	"github.com/granary-dev/granary/apps/registry/capability"
 	"github.com/granary-dev/granary/apps/stored/entities"
+	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/cluster/routing/shardcall"
 	"github.com/granary-dev/granary/grains/app"
 	"github.com/granary-dev/granary/grains/app/plan"
@@ -48,7 +49,7 @@ func idOwners(c *pb.Case) []string {
 	case c.Repeats == 1:
 		return []string{c.Opened.Owner, c.Successor.GetOwner()}
 	}
-	return []string{c.Opened.Owner, ""}
+	return []string{c.Opened.Owner, c.Successor.GetOwner(), ""}
 }
 
 // checksLabels reports whether the batch's labels must name one event. A decided event never waits for that check.
@@ -70,10 +71,27 @@ func (b *Batch) checkLabelledIDs(ctx context.Context) error {
 	if err != nil || len(ambiguous) == 0 {
 		return err
 	}
-	refusal := registry.ErrInvalidEvent(fmt.Sprintf("events[%d]", ambiguous[0].index), ambiguous[0].fault())
-	for _, l := range ambiguous[1:] {
-		invalid := registry.ErrInvalidEvent(fmt.Sprintf("events[%d]", l.index), l.fault())
-		refusal.Violations = append(refusal.Violations, invalid.Violations...)
+	return &SharedIDError{refuseLabels(ambiguous, false), refuseLabels(ambiguous, true)}
+}
+
+// SharedIDError refuses ambiguous labels. It names no owner, because a publisher may not read the keys of other events.
+type SharedIDError struct {
+	*answer.Refusal
+	// WithOwners is the refusal for a caller that may read the app.
+	WithOwners *answer.Refusal
+}
+
+// Unwrap returns the refusal without owners.
+func (e *SharedIDError) Unwrap() error { return e.Refusal }
+
+func refuseLabels(labels []*givenLabel, withOwners bool) (refusal *answer.Refusal) {
+	for _, l := range labels {
+		invalid := registry.ErrInvalidEvent(fmt.Sprintf("events[%d]", l.index), l.fault(withOwners))
+		if refusal == nil {
+			refusal = invalid
+		} else {
+			refusal.Violations = append(refusal.Violations, invalid.Violations...)
+		}
 	}
 	return refusal
 }
@@ -85,7 +103,7 @@ func (d *delivery) rejectAmbiguous(ctx context.Context) error {
 	}
 	ambiguous, err := findAmbiguous(ctx, d.steps)
 	for _, l := range ambiguous {
-		*l.result() = actors.Result{Outcome: actors.Rejected, Reason: l.fault().Error()}
+		*l.result() = actors.Result{Outcome: actors.Rejected, Reason: l.fault(false).Error()}
 		d.results[l.position] = *l.result()
 	}
 	d.steps = slices.DeleteFunc(d.steps, func(s *step) bool { return d.results[s.position].Outcome == actors.Rejected })
@@ -97,16 +115,41 @@ type givenLabel struct {
 	*step
 	source *plan.LabelSource
 	id     string
+	// owners has one element for each event with the id, as [idOwners] does.
+	owners []string
 }
 
-func (l givenLabel) fault() *plan.FieldError {
-	return &plan.FieldError{Field: l.source.IDField(), Reason: fmt.Sprintf("several %s events have the id %q, so the "+
-		"label could reach the wrong one; retract the other event with granary app retract --owner, and give each "+
-		"attempt its own id", l.source.Event, excerpt.Of(l.id))}
+func (l *givenLabel) fault(withOwners bool) *plan.FieldError {
+	reason := fmt.Sprintf("several %s events have the id %q", l.source.Event, excerpt.Of(l.id))
+	if withOwners {
+		reason += " (of " + l.describeOwners() + ")"
+	}
+	reason += ", so the label could reach the wrong one; to stop the right key now, use granary app block, and give " +
+		"each attempt a new id"
+	if len(l.owners) == 2 && !slices.Contains(l.owners, "") { // a case cannot follow the retraction of a third event
+		reason += "; only if one of the two was sent by mistake, remove it with granary app retract --owner, and send " +
+			"the label again"
+	}
+	return &plan.FieldError{Field: l.source.IDField(), Reason: reason}
+}
+
+func (l *givenLabel) describeOwners() string {
+	const maxNamed = 3
+	var names []string
+	others := ""
+	for _, owner := range slices.Compact(slices.Sorted(slices.Values(l.owners))) {
+		if owner == "" || len(names) == maxNamed {
+			others = " and perhaps others"
+			continue
+		}
+		entity, key := l.batch.loaded.NameOf(owner)
+		names = append(names, fmt.Sprintf("%q", entity+"/"+excerpt.Of(key)))
+	}
+	return strings.Join(names, ", ") + others
 }
 
 // givenLabels leaves out the labels of rankings, which are too frequent for a read and block no key.
-func givenLabels(steps []*step) (labels []givenLabel) {
+func givenLabels(steps []*step) (labels []*givenLabel) {
 	for _, s := range steps {
 		if s.done || !s.batch.checksLabels() {
 			continue
@@ -117,7 +160,7 @@ func givenLabels(steps []*step) (labels []givenLabel) {
 			}
 			id, label := source.Read(s.event().Message.(*pb.Event).Json, 0)
 			if label != nil {
-				labels = append(labels, givenLabel{s, source, id})
+				labels = append(labels, &givenLabel{step: s, source: source, id: id})
 			}
 		}
 	}
@@ -126,7 +169,7 @@ func givenLabels(steps []*step) (labels []givenLabel) {
 
 // findAmbiguous returns one label of each new step that names the id of several events. Those events may be stored, or
 // be earlier steps.
-func findAmbiguous(ctx context.Context, steps []*step) (ambiguous []givenLabel, _ error) {
+func findAmbiguous(ctx context.Context, steps []*step) (ambiguous []*givenLabel, _ error) {
 	labels := givenLabels(steps)
 	if len(labels) == 0 {
 		return nil, nil
@@ -148,36 +191,30 @@ func findAmbiguous(ctx context.Context, steps []*step) (ambiguous []givenLabel, 
 	for _, s := range steps {
 		found := false
 		for ; next < len(labels) && labels[next].step == s; next++ {
-			if !found && owners.shared[cases[next]] {
-				ambiguous, found = append(ambiguous, labels[next]), true
+			l := labels[next]
+			l.owners = owners[cases[next]]
+			if !found && slices.ContainsFunc(l.owners, func(owner string) bool { return owner != l.owners[0] }) {
+				ambiguous, found = append(ambiguous, l), true
 			}
 		}
 		if e := s.event(); e.Source == s.batch.source && len(s.batch.routed.Labels) > 0 {
 			owners.add(plan.CaseKey(b.app, s.batch.routed.Name, e.ID), e.Key)
 		}
 	}
-	retries, err := known(ctx, b.service, ambiguous, func(l givenLabel) eventID { return idOf(*l.event()) })
-	ambiguous = slices.DeleteFunc(ambiguous, func(l givenLabel) bool { return slices.Contains(retries, l) })
+	retries, err := known(ctx, b.service, ambiguous, func(l *givenLabel) eventID { return idOf(*l.event()) })
+	ambiguous = slices.DeleteFunc(ambiguous, func(l *givenLabel) bool { return slices.Contains(retries, l) })
 	b.service.Apps.Count(b.app, registry.Refused, len(ambiguous))
 	return ambiguous, err
 }
 
-// caseOwners has the first owner of each case, and the cases that have several.
-type caseOwners struct {
-	first  map[string]string
-	shared map[string]bool
-}
+// caseOwners has the owner of each event of some cases.
+type caseOwners map[string][]string
 
-func (o caseOwners) add(key, owner string) {
-	o.first[key] = cmp.Or(o.first[key], owner)
-	if o.first[key] != owner {
-		o.shared[key] = true
-	}
-}
+func (o caseOwners) add(key, owner string) { o[key] = append(o[key], owner) }
 
 func (s *Service) readIDOwners(ctx context.Context, cases []string) (caseOwners, error) {
-	responses, err := peekCasesOnce(ctx, s, idOwnersMethod, cases)
-	owners := caseOwners{map[string]string{}, map[string]bool{}}
+	responses, err := peekCasesOnce(ctx, s, idOwnersMethod, slices.Compact(slices.Sorted(slices.Values(cases))))
+	owners := caseOwners{}
 	for _, res := range responses {
 		for _, e := range res.GetEvents() {
 			owners.add(e.Case, e.Owner)
