@@ -23,7 +23,8 @@ undoes someone else's changes. --dry-run lists the harms.
 
 JSON output: app, version, restores, dryRun, unchanged, backfill (the version needs one), active, harms, warnings, and
 changes with action, item, name, detail and backfill. With --wait, awaitedLists has the lists that keep the version
-pending. scriptsWait is true if changed scripts wait for the backfill.`
+pending. scriptsWait is true if changed scripts wait for the backfill. activeVersion is the version that serves
+while this one is pending.`
 
 // applier is what apply and rollback share.
 type applier struct {
@@ -134,6 +135,8 @@ type applyView struct {
 	Harms     []string     `json:"harms,omitempty"`
 	Warnings  []string     `json:"warnings"`
 	Changes   []changeView `json:"changes"`
+	// ActiveVersion is the version that serves while this one is pending.
+	ActiveVersion uint32 `json:"activeVersion,omitempty"`
 	// ScriptsWait is set if changed scripts do not run until the backfill has ended.
 	ScriptsWait bool `json:"scriptsWait,omitempty"`
 	// AwaitedLists have ended the wait, because a script loads them only after the apply.
@@ -163,6 +166,12 @@ func (p *applier) apply(cmd *cobra.Command, req *appv1.ApplyAppRequest) error {
 	for _, c := range r.Changes {
 		v.Changes = append(v.Changes, changeView{c.Action, c.Item, c.Name, c.Detail, c.Backfill})
 	}
+	if v.Backfill && !p.dryRun {
+		app, _ := fetch(cmd.Context(), p.target.For(cmd), v.App) // the apply has succeeded
+		if app.GetPending().GetNumber() == v.Version {
+			v.ActiveVersion = app.Active.GetNumber()
+		}
+	}
 	if !p.app.JSON() {
 		if err := p.print(v); err != nil {
 			return err
@@ -176,7 +185,7 @@ func (p *applier) apply(cmd *cobra.Command, req *appv1.ApplyAppRequest) error {
 			return p.app.Resultf(v, "version %d of %s stays pending until you load or clear %s", v.Version, v.App,
 				strings.Join(v.AwaitedLists, ", "))
 		}
-		v.Active, v.ScriptsWait = true, false
+		v.Active, v.ScriptsWait, v.ActiveVersion = true, false, 0
 		return p.app.Resultf(v, "version %d of %s is active", v.Version, v.App)
 	} else if p.app.JSON() {
 		return p.app.PrintJSON(v)
@@ -219,6 +228,9 @@ func (p *applier) print(v *applyView) error {
 		text += "; it becomes active after the backfill of " + cli.Plural(backfilled, "feature")
 	case len(v.Changes) == 0 && !v.Unchanged:
 		text += "; no definition differs from the active version"
+	}
+	if v.ActiveVersion != 0 {
+		text += fmt.Sprintf("\nversion %d keeps serving and deciding until then", v.ActiveVersion)
 	}
 	switch {
 	case v.ScriptsWait:

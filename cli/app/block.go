@@ -17,6 +17,7 @@ import (
 	"github.com/granary-dev/granary/dataset"
 	"github.com/granary-dev/granary/dataset/tabular"
 	"github.com/granary-dev/granary/grains/app/kinds/listkind"
+	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/grains/app/spec"
 	"github.com/granary-dev/granary/grains/app/table"
 	"github.com/granary-dev/granary/internal/excerpt"
@@ -25,9 +26,10 @@ import (
 
 const listHelp = `
 
-NAME is an entity of a decided event in all its roles, one role, or a string, int or bool field. A key has one entry,
-which replaces its earlier one, except for a block that ends later. If an event has a blocked and an allowed key, it is
-blocked. A key such as 203.0.113.0/24 covers that range. The command returns once every node uses the change.
+NAME is an entity of a decided event, one of its roles, or a string, int or bool field. A blocked entity matches in all
+its roles, and an allowed one only in the first among the event's owners. A key has one entry, which replaces its
+earlier one, except for a block that ends later. If an event has a blocked and an allowed key, it is blocked. A key
+such as 203.0.113.0/24 covers that range. The command returns once every node uses the change.
 
 JSON output: changed, the number of keys whose entry was added, changed or removed; kept, that of longer blocks.`
 
@@ -120,6 +122,10 @@ func (c *listChange) run(cmd *cobra.Command, args []string) error {
 		status, _ := fetch(ctx, conn, req.App) // the change has succeeded
 		warnOfBlocked(c.App, status.GetActive().GetSpec())
 		warnOfUnknownItems(ctx, c.App, conn, status.GetActive().GetSpec(), req)
+	}
+	if req.Action == appv1.ListAction_LIST_ACTION_ALLOW && !c.JSON() {
+		status, _ := fetch(ctx, conn, req.App)
+		printAllowedRoles(c.App, status, req.Name)
 	}
 	return printListChange(c.App, c.verb, len(req.Keys), r)
 }
@@ -216,6 +222,25 @@ func warnOfBlocked(a *cli.App, s *appv1.Spec) {
 		if d.Blocked == spec.DefaultBlocked && d.Otherwise != d.Blocked && !slices.ContainsFunc(d.Rules, gives) {
 			fmt.Fprintf(a.Err, "warning: a blocked %s gets the outcome %s, which no rule gives; \"blocked\" under decide "+
 				"sets another\n", d.Name, d.Blocked)
+		}
+	}
+}
+
+// printAllowedRoles says in which role the allowed keys of an entity match, if it has several. The app may be nil.
+func printAllowedRoles(a *cli.App, app *appv1.App, name string) {
+	s := app.GetActive().GetSpec()
+	entity := spec.Find(s.GetEntities(), name)
+	if len(entity.GetRoles()) < 2 {
+		return
+	}
+	for _, owners := range app.Owners {
+		if spec.Index(s.Decide, owners.Event) < 0 {
+			continue
+		}
+		roles := spec.Roles(spec.Find(s.Events, owners.Event), entity)
+		if len(roles) > 0 {
+			fmt.Fprintf(a.Err, "in %s events, the %s is allowed only as %s; to allow another role, give its name\n",
+				owners.Event, name, roles[plan.DecidingRole(roles, owners)].Name)
 		}
 	}
 }

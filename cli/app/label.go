@@ -8,8 +8,10 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/granary-dev/granary/cli"
+	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/grains/app/spec"
+	"github.com/granary-dev/granary/internal/spelling"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
@@ -37,8 +39,15 @@ JSON output: id, value, and with --item, item.`,
 			text, _ := json.Marshal(event) // it cannot fail
 			req := &appv1.SendEventsRequest{App: args[0], Event: spec.LabelEvent(args[1]), Events: []string{string(text)},
 				WaitAll: true}
-			client := appv1.NewAppServiceClient(t.For(cmd))
-			if _, err := client.SendEvents(cmd.Context(), req); err != nil {
+			conn := t.For(cmd)
+			client := appv1.NewAppServiceClient(conn)
+			_, err := client.SendEvents(cmd.Context(), req)
+			if err != nil && cli.AsFailure(err).Reason == answer.UnknownEvent {
+				f := cli.AsFailure(err)
+				app, _ := fetch(cmd.Context(), conn, args[0]) // only for a suggestion
+				f.Problem, f.Fields = spelling.Unknown("label", args[1], spec.Names(Newest(app).GetSpec().GetLabels())), nil
+				return f
+			} else if err != nil {
 				return err
 			}
 			// The label is stored, so other failures do not matter. A publisher may not explain.

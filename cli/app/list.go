@@ -110,6 +110,7 @@ type versionView struct {
 	Author    string `json:"author,omitempty"`
 	Status    string `json:"status"`
 	Message   string `json:"message,omitempty"`
+	Restores  uint32 `json:"restores,omitempty"`
 	// ScriptsLive is set for a fix whose scripts run although its version is not active.
 	ScriptsLive bool `json:"scriptsLive,omitempty"`
 }
@@ -123,14 +124,18 @@ func viewOfVersion(app *appv1.App, v *appv1.AppVersion) versionView {
 		status = "backfilling"
 	}
 	scriptsLive := status != "active" && v.Number == app.ScriptsVersion
-	return versionView{v.Number, cli.JSONTime(v.ApplyTime), v.Author, status, v.Message, scriptsLive}
+	return versionView{v.Number, cli.JSONTime(v.ApplyTime), v.Author, status, v.Message, v.Restores, scriptsLive}
 }
 
 func (v versionView) statusText() string {
+	text := v.Status
 	if v.ScriptsLive {
-		return v.Status + ", scripts live"
+		text += ", scripts live"
 	}
-	return v.Status
+	if v.Restores != 0 {
+		text += fmt.Sprintf(", rollback to %d", v.Restores)
+	}
+	return text
 }
 
 func historyCommand(a *cli.App, t *cli.Target) *cobra.Command {
@@ -139,8 +144,8 @@ func historyCommand(a *cli.App, t *cli.Target) *cobra.Command {
 		Short: "Show the versions of an app",
 		Long: `Lists the latest 256 versions of an app, oldest first.
 
-JSON output, one object per line: version, applyTime, author, status (active, backfilling or replaced), message, and
-scriptsLive for a fix of scripts that did not wait for a backfill.`,
+JSON output, one object per line: version, applyTime, author, status (active, backfilling or replaced), message,
+restores for a rollback, and scriptsLive for a fix of scripts that did not wait for a backfill.`,
 		Example:           "  granary app history payments",
 		Args:              oneApp,
 		ValidArgsFunction: Complete(t, nil),

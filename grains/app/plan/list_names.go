@@ -68,14 +68,20 @@ func (v *Version) compileListNames(e *Event) {
 	}
 }
 
+// DecidingRole returns the index of the only role in which an allowed key of an entity matches.
+func DecidingRole(roles []*appv1.Role, owners *appv1.Ownership) int {
+	for _, owner := range owners.GetEntities() {
+		if i := spec.Index(roles, owner); i >= 0 {
+			return i
+		}
+	}
+	return 0
+}
+
 func (e *Event) entityListName(name string, entity *Entity) *listName {
 	n := &listName{name: name, scope: listScope(entity.EntitySpec), field: -1, format: entity}
 	roles := spec.Roles(e.EventSpec, entity.EntitySpec)
-	for _, owner := range slices.Backward(e.ownership.GetEntities()) {
-		if i := spec.Index(roles, owner); i >= 0 {
-			n.deciding = i
-		}
-	}
+	n.deciding = DecidingRole(roles, e.ownership)
 	for _, role := range roles {
 		t := &Target{Entity: entity}
 		for _, key := range role.Key {
