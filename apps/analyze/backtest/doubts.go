@@ -57,7 +57,7 @@ func (r *reporter) doubtLabels(p *pricing) {
 		}
 	}
 	note(c.young, "too young to tell whether a label will come")
-	if p.awaitsLabels || !p.phase.Young {
+	if p.awaitsLabels || p.curvesAwait || !p.phase.Young {
 		out.Doubts = append(out.Doubts, p.obstacles(out.Label)...)
 	}
 	out.Doubts = append(out.Doubts, p.lateWarning(out.Label)...)
