@@ -18,6 +18,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/tidwall/gjson"
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/granary-dev/granary/cli"
@@ -33,7 +35,7 @@ const (
 )
 
 var (
-	savedHeader = regexp.MustCompile(`^NAME +KEY +LIST +EXPIRES\r?\n`)
+	savedHeader = regexp.MustCompile(`(?m)^NAME +KEY +LIST +EXPIRES\s`)
 	savedLine   = regexp.MustCompile(`^(\S+) +(.+?) +(block|allow)( \(unused\))? +(\S+)$`)
 	savedMember = regexp.MustCompile(`"list"\s*:\s*"(?:block|allow)"`)
 )
@@ -62,14 +64,13 @@ func tableKey(key string) string {
 
 // readSaved reads the output of "granary app lists" or of its API. It returns nil for any other file.
 func readSaved(in *datafile.File) (entries []savedEntry, _ error) {
-	data, err := io.ReadAll(io.NewSectionReader(in.Reader(), 0, maxSavedBytes))
-	data = bytes.TrimLeft(data, "\ufeff \r\n")
-	isJSON := bytes.IndexAny(data, "{[") == 0
+	start := io.NewSectionReader(in.Reader(), 0, maxSavedBytes)
+	data, err := io.ReadAll(transform.NewReader(start, unicode.BOMOverride(transform.Nop)))
 	switch {
 	case err != nil:
 	case savedHeader.Match(data):
 		entries, err = parseSavedTable(data)
-	case isJSON && savedMember.Match(data):
+	case savedMember.Match(data):
 		entries, err = parseSavedJSON(data)
 	}
 	if err != nil {

@@ -31,6 +31,9 @@ func TestSavedListsLoadAsTheyWereSaved(t *testing.T) {
 	const entry = `{"name":"card","key":"new","list":"block","expireTime":"2001-01-01T00:00:00Z"}`
 	run("app block shop card --from -", entry, "skipped 1 expired or unused key")
 	run("app allow shop card --from -", entry, "has saved entries")
+	utf16 := "\xff\xfe" + strings.Join(strings.Split(entry, ""), "\x00") + "\x00"
+	run("app allow shop card --from -", utf16, "has saved entries")
+	run("app allow shop card --from -", "# saved today\n"+entry, "the lists are unchanged")
 	run("app lists shop --from -", entry+`{"name":"card"`, "the lists are unchanged")
 	run("app lists shop --from -", "thief", "has no such entries")
 	run("app block shop card --from -", output("app list shop block_list -o json"), "starts with its name")

@@ -27,7 +27,8 @@
 //
 // The other packages define no kind.
 //
-//	spec, schema, warning        parse an app file, describe its keys, and warn of likely mistakes
+//	spec, schema, warning        parse an app file, describe its keys, and find the harms of an edit
+//	limits                       refuses a limit that cannot hold
 //	plan                         compiles a version into what turns execute
 //	aggregate                    the series from which features are computed
 //	eval                         evaluates features and labels, in turns and in backtests
