@@ -180,7 +180,7 @@ func TestOwnerReturnsAnEventThatAnEarlierVersionChecked(t *testing.T) {
 			r := newRig(t, 2, withLimit.Replace(withLines)+c.decide)
 			r.settles = true
 			req, err := r.Ingest.Prepare(t.Context(),
-				&appv1.SendEventsRequest{App: "a", Event: "sale", Events: []string{secondsAgo(600, teaSaleOf(1, 1001))}})
+				&appv1.SendEventsRequest{App: "a", Event: "sale", Events: []string{secondsAgo(1e6, teaSaleOf(1, 1001))}})
 			r.must(err)
 			r.apply(withLimit.Replace(renamedLines) + c.decide)
 			time.Sleep(2 * app.MaxAge) // the owner reads the app again

@@ -252,7 +252,7 @@ func TestDeletingAModelsRuleCostsAsMuchAsDisablingIt(t *testing.T) {
 	}
 }
 
-func TestUnpricedGainIsAbsent(t *testing.T) {
+func TestUnpricedGainIsUnknown(t *testing.T) {
 	untrained, refunds := &shop{}, &shop{}
 	d := untrained.pay(0, 1000, "EUR", 0)
 	d.Scores[0].Value, d.Untrained = nil, []string{"likely"}

@@ -138,7 +138,7 @@ func (r *reporter) price(e *estimator) {
 		editsModelRule := !slices.Equal(modelRules(r.active), modelRules(r.query.Event.Decider))
 		switch {
 		case editsModelRule && !e.Calendar.has(false):
-			out.Gains = []*appv1.BacktestGain{{}}
+			out.Gains = []*appv1.BacktestGain{unpricedGain("", 0)}
 			out.Summary = "The gain is unknown, because the edit changes the rule of a model that has scored no event."
 			return
 		case editsModelRule, trained.isMonthly():

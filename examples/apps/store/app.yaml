@@ -86,6 +86,7 @@ entities:
 derive:
   # A price lists a new key only in a shop without categories and parents. Elsewhere it is an update of an unknown key.
   known: has(item.catalog_delisted) || !has(shop.first_record)
+  logged_in: has(user)  # a guest has no user, so that field is not reported as missing
 
 labels:
   clicked: {of: home, by: click.list, item: click.item, after: 30m}

@@ -96,6 +96,8 @@ func (w window) check(f *appv1.Feature, at int64, got any) string {
 		return ""
 	case got == nil && !f.Whole:
 		return "a value"
+	case len(w.samples) == 0 && f.Aggregate == appv1.Aggregate_AGGREGATE_SUM:
+		return bounds{}.check(got)
 	case len(w.samples) < least:
 		return "null"
 	}
