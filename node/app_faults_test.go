@@ -20,7 +20,7 @@ const faultSource = `
 app: pay
 edition: 2
 events:
-  payment: {fields: {card: string, cents: int, coupon: string}}
+  payment: {fields: {card: string, cents: {type: int, required: false}, coupon: string}}
   login: {fields: {card: {type: string, required: true}, ip: string}}
 entities: {card: {key: card, features: {n: {count: login}}}}
 decide: {payment: {rules: [{name: large, when: cents > 900, then: decline}]}}`

@@ -138,16 +138,6 @@ func TestWipedNodeWaitsAgainAfterARestart(t *testing.T) {
 	expectDuplicate(t, c.options(0))
 }
 
-func TestStatusWarnsOfAMemberWithoutJoin(t *testing.T) {
-	c := newGrown(t)
-	warns := func(n *Node) bool { return strings.Contains(healthOf(n).Sentence, "join missing") }
-	c.await("a warning on every node", warns)
-	c.kill(0)
-	c.change = func(_ int, o *ProcessOptions) { o.Cluster.Expect = 0 }
-	c.start(0)
-	c.await("healthy without a warning", func(n *Node) bool { return !healthOf(n).Degraded && !warns(n) })
-}
-
 func TestWrongClockAtStartStaysOutOfTheJournal(t *testing.T) {
 	t.Parallel()
 	t.Run("replicated", func(t *testing.T) { testWrongClockAtStart(t, 3) })

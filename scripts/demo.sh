@@ -114,7 +114,7 @@ done
 step "Add a feature and a rule while the node runs. The feature is filled from the stored payments"
 sed -i.old 's/^entities:/&\
   device: {key: device, features: {cards: {distinct: payment.card, over: 1d}}}/' app.yaml
-echo '      - {name: ring, when: device.cards >= 3, then: decline}' >>app.yaml
+echo '      - {name: ring, when: has(device) && device.cards >= 3, then: decline}' >>app.yaml
 show granary app apply app.yaml --wait
 pay d | tee decision.txt
 grep -q 'decline.*ring' decision.txt
