@@ -33,7 +33,7 @@ var oracleFeatures = []oracleFeature{
 	{"card", "n_7d", "count: payment", "count(*)", 168},
 	{"card", "n", "count: payment", "count(*)", 0},
 	{"card", "large", "count: payment, where: amount > 100", "count(*) FILTER (amount > 100)", 720},
-	{"card", "spent", "sum: payment.amount", "sum(amount)", 24},
+	{"card", "spent", "sum: payment.amount", "coalesce(sum(amount), 0)", 24},
 	{"card", "mean", "avg: payment.amount", "avg(amount)", 720},
 	{"card", "spread", "stddev: payment.amount", "stddev_samp(amount)", 720},
 	{"card", "p95", "quantile: payment.amount, q: 0.95", "quantile_cont(amount, 0.95)", 2160},
@@ -44,7 +44,7 @@ var oracleFeatures = []oracleFeature{
 	{"merchant", "n_1d", "count: payment", "count(*)", 24},
 	{"merchant", "lowest", "min: payment.amount", "min(amount)", 720},
 	{"merchant", "highest", "max: payment.amount", "max(amount)", 720},
-	{"merchant", "total", "sum: payment.amount", "sum(amount)", 0},
+	{"merchant", "total", "sum: payment.amount", "coalesce(sum(amount), 0)", 0},
 	{"merchant", "cards", "distinct: payment.card", "count(DISTINCT card)", 0},
 	{"merchant", "regular", "top: payment.card", "list_sort(list_transform(map_entries(histogram(card)), " +
 		"lambda e: (-e.value::BIGINT, e.key)))[1][2]", 720},

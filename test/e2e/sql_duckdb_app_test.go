@@ -49,7 +49,7 @@ const duckFeatures = `
 CREATE TABLE payment AS SELECT * FROM read_json('payment.json');
 CREATE TABLE profile AS SELECT * FROM read_json('profile.json');
 CREATE TABLE features AS SELECT id, p."at", count(*) OVER h1 AS card_tries_1h, count(*) OVER d7 AS card_tries_7d,
-  sum(cents) FILTER (cents > 0) OVER d1 AS card_spend, avg(cents) OVER d30 AS card_mean,
+  coalesce(sum(cents) FILTER (cents > 0) OVER d1, 0) AS card_spend, avg(cents) OVER d30 AS card_mean,
   stddev_samp(cents) OVER d7 AS card_spread, quantile_cont(cents, 0.9) OVER d7 AS card_p90,
   count(DISTINCT shop) OVER d1 AS card_shops, (p."at" - lag(p."at") OVER c)::DOUBLE AS card_idle, home AS card_home,
   if(shop IS NULL, NULL, count(DISTINCT p.card) OVER s7) AS shop_cards,

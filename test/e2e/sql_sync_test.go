@@ -187,7 +187,7 @@ func TestSQLEqualsDuckDBOnASyncedCopy(t *testing.T) {
 	f.expect("01", "b1 c1 c2")
 
 	t.Log("a ttl deletes the other owners, and a field's type changes")
-	f.edit("key: card", "key: card, ttl: 2s", "amount: int", "amount: double")
+	f.edit("key: card", "key: card, ttl: 2s", "7d", "2s", "amount: int", "amount: double")
 	c.await("SELECT count(*) FROM shop_pay", "0")
 	f.expect("01 02 03 30", "b1 c1 c2 f1 g2 h1 j1 k1 k2")
 	expectRows(t, c.duck(t, "SELECT id, amount"+decisions+" WHERE _fraud = 1"), [][]string{{"h1", "120.0"}})

@@ -249,7 +249,7 @@ func (s *appCluster) totals(ctx context.Context, keys []uint32, at int64, names 
 		}
 		for _, row := range response.Rows {
 			count, _ := plan.FromProto(row.Values[0]).(int64)
-			sum, _ := plan.FromProto(row.Values[1]).(int64) // null without payments
+			sum, _ := plan.FromProto(row.Values[1]).(int64)
 			totals = append(totals, total{count: count, sum: sum})
 		}
 	}

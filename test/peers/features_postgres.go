@@ -27,7 +27,7 @@ ON CONFLICT (id) DO NOTHING`
 // sqlAggregates has the expression of each aggregate, for a column $x and a filter $f.
 var sqlAggregates = map[string]string{
 	"count":    "count(*) $f",
-	"sum":      "sum($x) $f",
+	"sum":      "coalesce(sum($x) $f, 0)",
 	"avg":      "(avg($x) $f)::float8",
 	"min":      "(min($x) $f)::bigint",
 	"max":      "(max($x) $f)::bigint",

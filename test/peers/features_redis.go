@@ -54,7 +54,7 @@ func luaFeatures(entity *appv1.EntitySpec, decode string) string {
 		names := strings.NewReplacer("$v", "v"+n, "$n", "n"+n, "$s", "s"+n, "$x", f.Field.GetName())
 		local, result := "local $v", "$v or false"
 		switch aggregate {
-		case "count":
+		case "count", "sum":
 			result = "$v or 0"
 		case "distinct":
 			local, result = "local $s, $v = {}", "$v or 0"

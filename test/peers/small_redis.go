@@ -153,7 +153,7 @@ func (s *smallRedis) read(ctx context.Context, keys []uint32) (totals []total, _
 			return nil, err
 		}
 		count, _ := values[index("tries_7d")].(int64)
-		sum, _ := values[index("spent_7d")].(int64) // null without payments
+		sum, _ := values[index("spent_7d")].(int64)
 		totals = append(totals, total{count: count, sum: sum})
 	}
 	return totals, nil
