@@ -77,7 +77,7 @@ granary app apply app.yaml
 "$MODELS_PYTHON" browse.py
 granary export store_home_shown_features --to shown.parquet
 "$MODELS_PYTHON" train.py
-sed 's/source.score/{xgb: xgb, lgb: lgb}/' app.yaml >imported.yaml
+sed 's/source.score/{xgb: xgb, lgb: lgb}, split: visitor/' app.yaml >imported.yaml
 echo 'models: {xgb: {file: ranker.json}, lgb: {file: ranker.txt}}' >>imported.yaml
 granary app apply imported.yaml
 "$MODELS_PYTHON" browse.py
