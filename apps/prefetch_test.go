@@ -186,9 +186,6 @@ func randomPayments(pick func(int) int, last pastPayment, n int) (all []pastPaym
 // checkShop compares the features of a payment's shop with brute force, and returns the samples with its own.
 func (r importRig) checkShop(p pastPayment, d *appv1.Decision, earlier []bruteforce.Sample) []bruteforce.Sample {
 	at, got := p.time().UnixMicro(), testapp.FeaturesOf(d)
-	if len(earlier) == 0 && got["shop.total"] == int64(0) { // brute force has the empty sum of edition 1
-		delete(got, "shop.total")
-	}
 	for _, f := range r.app().Active.Entities[0].Features[:5] {
 		if err := bruteforce.Check(f, earlier, at, got["shop."+f.Name]); err != nil {
 			r.t.Fatalf("%v: %s: %v", p, f.Name, err)

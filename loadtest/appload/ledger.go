@@ -253,11 +253,14 @@ func (c *check) compare(ctx context.Context, n *entity, features []feature, keys
 		c.Keys, c.Events, c.Values = c.Keys+1, c.Events+len(events), c.Values+len(features)
 		c.Approximate += len(row.Approximate)
 		for j, f := range features {
-			samples := f.samples(key, events)
-			if c.spec.Edition >= 2 && f.Aggregate == appv1.Aggregate_AGGREGATE_SUM { // a sum starts at 0 instead of null
+			samples, got := f.samples(key, events), plan.FromProto(row.Values[j])
+			if f.Aggregate == appv1.Aggregate_AGGREGATE_SUM { // it starts at 0, also if every sample is optional
 				samples = append(samples, bruteforce.Sample{Earliest: at, Latest: at, Value: int64(0)})
+				if got == nil && c.spec.Edition < 2 {
+					got = int64(0)
+				}
 			}
-			if err := bruteforce.Check(f.Feature, samples, at, plan.FromProto(row.Values[j])); err != nil {
+			if err := bruteforce.Check(f.Feature, samples, at, got); err != nil {
 				if c.Wrong++; c.Wrong <= maxFindings {
 					c.Findings = append(c.Findings, fmt.Sprintf("%s %s: %s: %v", n.Name, key, f.Name, err))
 				}

@@ -92,12 +92,12 @@ func (w window) check(f *appv1.Feature, at int64, got any) string {
 		least = 2
 	}
 	switch {
+	case len(w.samples) == 0 && f.Aggregate == appv1.Aggregate_AGGREGATE_SUM:
+		return bounds{}.check(got)
 	case got == nil && w.required < least:
 		return ""
 	case got == nil && !f.Whole:
 		return "a value"
-	case len(w.samples) == 0 && f.Aggregate == appv1.Aggregate_AGGREGATE_SUM:
-		return bounds{}.check(got)
 	case len(w.samples) < least:
 		return "null"
 	}

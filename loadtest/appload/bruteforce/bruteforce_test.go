@@ -33,7 +33,7 @@ func TestCheck(t *testing.T) {
 		{"COUNT", few, 4, 0, values{4.0}, values{3.0, 5.0, nil}},
 		{"COUNT", nil, 4, 0, values{0.0}, values{1.0, nil}},
 		{"SUM", few, 4, 0, values{16.0}, values{15.0, 116.0, nil}},
-		{"SUM", nil, 4, 0, values{0.0, nil}, values{1.0}}, // null in an app of edition 1
+		{"SUM", nil, 4, 0, values{0.0}, values{nil, 1.0}},
 		{"AVG", few, 0, 0, values{23.2}, values{23.0}},
 		{"MIN", few, 4, 0, values{2.0}, values{4.0, 1.0}},
 		{"MAX", few, 4, 0, values{8.0}, values{100.0, 4.0}},
