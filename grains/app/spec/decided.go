@@ -92,7 +92,7 @@ func (p *parser) typedVariables(event *appv1.EventSpec) []rule.Variable {
 		if tokens > maxTokens { // derive reports it
 			break
 		}
-		e, fault := rule.Review(d.value.Value, slices.Concat(variables, ListVariables(p.spec)), true)
+		e, fault := rule.Review(d.value.Value, slices.Concat(variables, ListVariables(p.spec)))
 		if fault == nil && TypeOf(e.Expression) != 0 {
 			variables = append(variables, rule.Variable{Name: d.key.Value, Type: e.Type})
 		}

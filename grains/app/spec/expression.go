@@ -24,7 +24,7 @@ type expression struct {
 
 // review compiles the text of a node for one type of event.
 func (p *parser) review(n *yaml.Node, variables []rule.Variable) (*rule.Reviewed, *rule.Fault) {
-	e, fault := rule.Review(n.Value, variables, true)
+	e, fault := rule.Review(n.Value, variables)
 	if fault != nil {
 		return nil, fault
 	}

@@ -69,7 +69,7 @@ func TestFoldInExpressions(t *testing.T) {
 	variables := []Variable{{Name: "fold", Type: cel.StringType}}
 	sources := map[string]bool{`fold == 'É'`: false, `fold.trim() == 'É'`: false, `fold(fold) == 'e'`: true}
 	for source, calls := range sources {
-		e, fault := Review(source, variables, true)
+		e, fault := Review(source, variables)
 		if fault != nil || e.Folds != calls || e.Evaluate([]any{"É"}) != true {
 			t.Errorf("%s: got %+v (%v), want true with Folds = %t", source, e, fault, calls)
 		}

@@ -75,7 +75,7 @@ func expect(t *testing.T, want any, sources ...string) {
 	t.Helper()
 	variables, _ := payload()
 	for _, source := range sources {
-		r, fault := Review(source, variables, true)
+		r, fault := Review(source, variables)
 		if fault != nil {
 			t.Errorf("%s: %v", source, fault)
 			continue
@@ -213,7 +213,7 @@ func TestExtendedFaults(t *testing.T) {
 
 		`ns` + strings.Repeat(`.map(a, {a: a})`, 50): `nested too deeply`,
 	} {
-		_, fault := Review(source, variables, true)
+		_, fault := Review(source, variables)
 		if fault == nil || !strings.Contains(fault.Error(), want) {
 			t.Errorf("%.60s: got %v, want %s", source, fault, want)
 		}
@@ -238,7 +238,7 @@ func FuzzExtended(f *testing.F) {
 	goTypes := map[string]string{"int": "int64", "double": "float64", "bool": "bool", "string": "string"}
 	f.Fuzz(func(t *testing.T, source string) {
 		variables, values := payload()
-		r, fault := Review(source, variables, true)
+		r, fault := Review(source, variables)
 		if fault != nil || goTypes[r.Type.String()] == "" {
 			return
 		}

@@ -30,9 +30,9 @@ var newSyntax = sync.OnceValue(func() *cel.Env {
 	return must(cel.NewEnv(cel.ClearMacros(), cel.ParserExpressionSizeLimit(maxLength)))
 })
 
-// Review compiles a new expression. Unlike [NewExpression], it refuses one that cannot work. With realQuotients, a
-// division of integers does not truncate; pass the divisions to [Canonical] to store that meaning.
-func Review(source string, variables []Variable, realQuotients bool) (*Reviewed, *Fault) {
+// Review compiles a new expression. Unlike [NewExpression], it refuses one that cannot work. A division of
+// integers does not truncate; pass the divisions to [Canonical] to store that meaning.
+func Review(source string, variables []Variable) (*Reviewed, *Fault) {
 	if err := CheckNesting(source); err != nil {
 		return nil, faultAt(common.NoLocation, err.Error())
 	}
@@ -41,7 +41,7 @@ func Review(source string, variables []Variable, realQuotients bool) (*Reviewed,
 		return nil, fault
 	}
 	b := bind(tree, variables)
-	checked, divisions, fault := b.checkDivisions(tree, realQuotients)
+	checked, divisions, fault := b.checkDivisions(tree)
 	if fault != nil {
 		return nil, fault
 	}
@@ -65,13 +65,11 @@ func Review(source string, variables []Variable, realQuotients bool) (*Reviewed,
 		Folds: p.folds}, nil
 }
 
-// checkDivisions checks a bound tree as it will be stored. With realQuotients, it first finds the types of the operands
-// under the new meaning, in which the quotient of an inner division is a double.
-func (b *binder) checkDivisions(tree *ast.AST, realQuotients bool) (_ *ast.AST, all []Division, _ *Fault) {
+// checkDivisions checks a bound tree as it will be stored. It first finds the types of the operands, given that
+// the quotient of an inner division is a double.
+func (b *binder) checkDivisions(tree *ast.AST) (_ *ast.AST, all []Division, _ *Fault) {
 	draft := ast.Copy(tree)
-	if realQuotients {
-		renameOperator(draft, operators.Divide, quotientOperator)
-	}
+	renameOperator(draft, operators.Divide, quotientOperator)
 	// The stored form may fit the basic dialect although the draft did not. There, [1, 2.5][0] is still an integer.
 	for isDraft := true; ; isDraft = false {
 		checked, fault := b.check(draft)
@@ -80,7 +78,7 @@ func (b *binder) checkDivisions(tree *ast.AST, realQuotients bool) (_ *ast.AST, 
 		}
 		found := integerDivisions(checked)
 		all = append(all, found...)
-		if !realQuotients || !isDraft && len(found) == 0 {
+		if !isDraft && len(found) == 0 {
 			return checked, all, nil
 		}
 		makeReal(tree, found)

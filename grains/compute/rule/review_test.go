@@ -20,7 +20,7 @@ var (
 // store returns a new expression with real quotients as an app keeps it.
 func store(t *testing.T, source string) (string, *Expression) {
 	t.Helper()
-	r, fault := Review(source, reviewVariables, true)
+	r, fault := Review(source, reviewVariables)
 	if fault != nil {
 		t.Fatalf("%.40s: %v", source, fault)
 	}
@@ -79,7 +79,7 @@ func TestStoredExpressionsCompile(t *testing.T) {
 		`at.getHours('Local')`, `at.getHours('Europe/Pari')`, `a / 0`,
 		`s.matches('(` + strings.Repeat("ab", 1000) + `){1000}')`,
 	} {
-		_, refusal := Review(source, reviewVariables, false)
+		_, refusal := Review(source, reviewVariables)
 		e, fault := NewExpression(source, reviewVariables)
 		if refusal == nil || fault != nil || e.Evaluate(reviewValues) != nil {
 			t.Errorf("%.40s: new: %v; stored: %v", source, refusal, fault)
@@ -93,7 +93,7 @@ func FuzzReview(f *testing.F) {
 	f.Add(`(9223372036854775807 + a) / b * x`)
 	f.Add(`s.matches('^U' + s) ? [a / b][0] : {'k': x}[s]`)
 	f.Fuzz(func(t *testing.T, source string) {
-		r, fault := Review(source, reviewVariables, true)
+		r, fault := Review(source, reviewVariables)
 		if fault != nil {
 			return
 		}
