@@ -57,6 +57,8 @@ type flight struct {
 	ids     []uint64
 	answers []asked
 	claims  []claim
+	// redacted is the grain of its redaction, as in [persistence.AppendGrain].
+	redacted []byte
 }
 
 // begin opens the first entry of a leadership.

@@ -76,6 +76,9 @@ func (f *folder) replayTurn(state proto.Message, r *HistoryRecord) error {
 		return f.lacks("the record needs", r.Logic)
 	}
 	out, err := f.rerun(kind, state, r)
+	if r.Has(entry.ExtensionRedacted) { // the erased data may have decided what it did
+		return nil
+	}
 	if err == nil && !f.replayer.sameOutcome(out, &r.Record) {
 		err = failf(LogicMissing, "%s: the digest of its effects differs from the journal: %s", r.Event, versionAdvice)
 	}

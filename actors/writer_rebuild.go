@@ -75,6 +75,7 @@ func (w Writer) rebuild(r Rebuilt, records *uint64) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
+	w.shard.proposals.roomFor(a, w.fx)
 	return w.replace(a, state, data, fmt.Sprintf("rebuilt by version %d", r.Version)), nil
 }
 

@@ -44,6 +44,7 @@ func (w Writer) Repair(kind, key string, r *Repair) Result {
 	if r.DryRun {
 		return Result{}
 	}
+	s.proposals.roomFor(a, w.fx)
 	return w.replace(a, state, data, fmt.Sprintf("from seq %d: %d replayed, %d skipped", r.Base, r.Replayed, r.Skipped))
 }
 
@@ -55,10 +56,9 @@ func decodeReplacement(a *activation, data []byte) (proto.Message, error) {
 	return state, nil
 }
 
-// replace journals a state replacement and its snapshot.
+// replace journals a state replacement and its snapshot in the open entry.
 func (w Writer) replace(a *activation, state proto.Message, data []byte, reason string) Result {
 	s := w.shard
-	s.proposals.roomFor(a, w.fx)
 	a.logic = s.versions.running(a.kind).Version
 	s.proposals.rec = entry.Record{Type: entry.Replacement, Kind: a.kind.Name, Key: a.keyBytes, Seq: a.seq + 1,
 		Logic: a.logic, Time: s.advance(w.now, 0), Reason: []byte(reason)}

@@ -24,13 +24,17 @@ type ArchivedGrain struct {
 	name     []byte
 	newest   uint64 // index at which the search starts
 	deleted  uint64 // records up to this index belong to a deleted grain of the same name
+
+	shard    uint64
+	redacted Erasure // the grain's pending redactions
 }
 
 // Grain returns a grain's history from the entry at an index backwards.
 func (x *Archive) Grain(kind string, key []byte, index uint64) (*ArchivedGrain, error) {
 	name := AppendGrain(nil, "", kind, key)
 	deleted, err := x.erasures.Through(name)
-	return &ArchivedGrain{x.store, x.Manifest(), kind, key, name, index, deleted}, err
+	return &ArchivedGrain{x.store, x.Manifest(), kind, key, name, index, deleted, x.shard,
+		x.erasures.redacted[string(name)]}, err
 }
 
 // Outdated reports whether a read of g, which ended with err, must start over: the grain may have been deleted since,
@@ -279,7 +283,8 @@ func (g *ArchivedGrain) Visit(b *ArchivedBlock, fn func(index uint64, records []
 				return err
 			}
 		}
-		records, err := b.directories[i].Records(nil, "", g.kind, g.key)
+		redact := func(r *entry.Record) error { return g.redacted.apply(g.store.db, g.shard, e.Index, r) }
+		records, err := b.directories[i].Edited(redact).Records(nil, "", g.kind, g.key)
 		if len(records) == 0 && err == nil {
 			continue
 		}

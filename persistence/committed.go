@@ -93,7 +93,7 @@ func (s *Store) readCommitted(ctx context.Context, shard uint64, after Place, up
 			return r.Reset(bytes.Clone(r.Data()))
 		})
 	}
-	if err := hide(db, shard, filter, entries); err != nil {
+	if err := errors.Join(replaceRedacted(db, shard, filter, entries), hide(db, shard, filter, entries)); err != nil {
 		return nil, after, err
 	}
 	// Replacing or deleting the replica removes its keys from open snapshots too.

@@ -11,7 +11,7 @@ import (
 
 // Filter names what a reader of the journal wants. A read may skip entries without such records and replace other
 // records with placeholders, but need not. With a Kind or a Stream, what deleted grains wrote to it is hidden. The zero
-// filter reads the journal as it is stored.
+// filter reads the journal as it is stored, and any other applies the pending redactions.
 type Filter struct {
 	Stream, Kind string
 	// Prefix of the keys of Kind, or of the grains that publish to Stream.

@@ -149,7 +149,9 @@
 //	0x17  receipt   bucket (8), index (8)          receipts of the entry's events with ids
 //	0x18  receipt   uv length, producer, index (8) receipts of the producer's events in one of its newest entries
 //	0x19  erasure   0x00, grain                    uv last index to erase, uv index of the newest erasure
-//	                0x01, index (8), grain         uv last index to erase, uv journal time (µs)
+//	                0x01, index (8), grain         uv last index to erase, uv journal time (µs); for a redaction 0,
+//	                                               the time, and uv first index with a replaced record
+//	                0x02, index (8), ordinal (4)   uv index of the redaction, then an excerpt: the record's replacement
 //	0x1a  segment   first index (8)                a segment
 //	0x1b  manifest  -                              uv sealed, then a manifest change without segments
 //	0x1c  floor     -                              boundary; then 0x01 if pruning is done, or 0x00 and its next grain
@@ -165,6 +167,13 @@
 //
 // A tombstone, an erasure of another shard's grain and a prune record remove every key that names the grain. Ids and
 // receipts hold only hashes and numbers and stay, so a retried event does not bring the grain back.
+//
+// # Redactions
+//
+// A redaction (docs/adr/0062) is an erasure that replaces records instead of dropping them. The first one raises the store
+// to format 6. Its keys stay until the manifest says that it is complete, and reads apply them meanwhile. The outcomes,
+// reminders and dead letters of replaced records are pinned as replaced. Other pins go when the floor passes the snapshot
+// that follows the redaction.
 //
 // # Head snapshots
 //

@@ -15,7 +15,8 @@ import (
 // some that it has read from the log. An entry at or below the floor gives [ErrBelowFloor]; see [Pins] for those.
 type Entries struct {
 	*core
-	splits *Splits
+	splits   *Splits
+	erasures *Erasures
 
 	recent []recentEntry // the entries after the last checkpoint, consecutive
 	opened opened        // some of those before it
@@ -86,8 +87,12 @@ func (x *Entries) recently(index uint64) *recentEntry {
 }
 
 // Directory returns an applied entry, checked and ready to be searched. Grains that are loaded after each other have their
-// records in the same entries, so some of those that were asked for last are kept.
+// records in the same entries, so some of those that were asked for last are kept. It applies pending redactions.
 func (x *Entries) Directory(index uint64) (*entry.Directory, error) {
+	return x.erasures.redacting(index, x.stored)
+}
+
+func (x *Entries) stored(index uint64) (*entry.Directory, error) {
 	if r := x.recently(index); r != nil && r.directory != nil {
 		return r.directory, nil
 	}
@@ -115,11 +120,11 @@ func (x *Entries) Directory(index uint64) (*entry.Directory, error) {
 func (x *Entries) extract(index uint64, key []byte) (*entry.Directory, error) {
 	cached := x.opened.get(index)
 	if _, whole := cached.(*entry.Directory); whole || x.recently(index) != nil {
-		return x.Directory(index)
+		return x.stored(index)
 	}
 	v, closer, err := x.store.db.Get(logKey(make([]byte, 0, 17), x.shard, index))
 	if err != nil {
-		return x.Directory(index) // it names the fault
+		return x.stored(index) // it names the fault
 	}
 	defer closer.Close()
 	outline, ok := cached.(*entry.Outline)

@@ -9,11 +9,14 @@ import (
 	"github.com/granary-dev/granary/internal/entry"
 )
 
-// Erasure is the deletion of a grain whose records may still be in the log or in segments.
+// Erasure is the deletion or redaction of a grain whose records may still be in the log or in segments.
 type Erasure struct {
 	Kind, Key string
 	// Through is the last index with records to hide and erase. Later ones belong to a new grain of the same name.
+	// It is 0 for a redaction.
 	Through uint64
+	// Redacted is the first index with a replaced record, or 0.
+	Redacted uint64 `json:",omitempty"`
 	// At and Time are the index and journal time of the record that ordered the erasure.
 	At   uint64
 	Time int64
@@ -27,6 +30,7 @@ const ErasedTombstoneMark = "tombstone"
 const (
 	erasureByGrain = 0x00
 	erasureByIndex = 0x01
+	replacements   = 0x02
 )
 
 func erasureGrainKey(shard uint64, grain []byte) []byte {
@@ -42,10 +46,33 @@ func erasureIndexKey(shard, at uint64, grain []byte) []byte {
 type Erasures struct {
 	*core
 	added map[string]Erasure // by the current entry, by grain
+	// redacted has the pending redactions of each grain, merged, so that a load needs no further lookup.
+	redacted map[string]Erasure
 }
 
-func (x *Erasures) note(grain string, through, at uint64, time int64) {
-	x.added[grain] = Erasure{Through: max(through, x.added[grain].Through), At: at, Time: time}
+// Merge returns the erasure that stands for e and another one of the same grain.
+func (e Erasure) Merge(other Erasure) Erasure {
+	e.Through, e.At, e.Time = max(e.Through, other.Through), max(e.At, other.At), max(e.Time, other.Time)
+	if e.Redacted == 0 || other.Redacted != 0 && other.Redacted < e.Redacted {
+		e.Redacted = other.Redacted
+	}
+	return e
+}
+
+func (x *Erasures) open() error {
+	return scanErasures(x.store.db, x.shard, func(grain []byte, e Erasure) error {
+		if e.Redacted != 0 {
+			x.redacted[string(grain)] = x.redacted[string(grain)].Merge(e)
+		}
+		return nil
+	})
+}
+
+func (x *Erasures) note(grain string, e Erasure) {
+	x.added[grain] = x.added[grain].Merge(e)
+	if e.Redacted != 0 {
+		x.redacted[grain] = x.redacted[grain].Merge(e)
+	}
 }
 
 func (x *Erasures) write() error {
@@ -57,12 +84,19 @@ func (x *Erasures) write() error {
 			return err
 		}
 		x.set(erasureGrainKey(x.shard, grain), appendUvs(nil, max(earlier, e.Through), e.At))
-		x.set(erasureIndexKey(x.shard, e.At, grain), appendUvs(nil, e.Through, uint64(e.Time)))
+		v := appendUvs(nil, e.Through, uint64(e.Time))
+		if e.Redacted != 0 {
+			v = appendUvs(v, e.Redacted)
+		}
+		x.set(erasureIndexKey(x.shard, e.At, grain), v)
 	}
 	return nil
 }
 
 func (x *Erasures) complete(upto uint64) error {
+	if err := x.completeRedactions(upto); err != nil {
+		return err
+	}
 	return scanErasures(x.store.db, x.shard, func(grain []byte, e Erasure) error {
 		if e.At > upto {
 			return errStop
@@ -80,6 +114,9 @@ func scanErasures(r pebble.Reader, shard uint64, fn func(grain []byte, e Erasure
 	return scan(r, append(key(shard, keyErasure), erasureByIndex), func(rest, v []byte) error {
 		f := values{buf: v}
 		e := Erasure{Through: f.uv(), Time: int64(f.uv())}
+		if len(f.buf) > 0 {
+			e.Redacted = f.uv()
+		}
 		if f.bad || len(rest) < 8 {
 			return fmt.Errorf("erasure: %w", entry.ErrCorrupt)
 		}

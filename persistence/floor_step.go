@@ -43,6 +43,9 @@ func (s *floorStep) visit(r *entry.Reader) error {
 		if _, err := r.Next(&rec); err != nil {
 			return err
 		}
+		if err := s.x.Erasures.apply(r.Header.Index, &rec); err != nil {
+			return err
+		}
 		if err := s.record(r.Header.Index, &rec); err != nil {
 			return err
 		}

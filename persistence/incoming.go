@@ -494,6 +494,9 @@ func (c *inspector) key(k, v []byte) error {
 	case typ >= keyPin && typ <= keyLocal:
 		var err error
 		c.format = max(c.format, floorFormat)
+		if typ == keyErasure && len(k) > 9 && k[9] == replacements {
+			c.format = redactionFormat
+		}
 		if typ == keyLocal {
 			c.local, err = decodeLocal(v)
 		}

@@ -81,7 +81,8 @@ type Index struct {
 func newIndex(s *Store, shard uint64, at applied) *Index {
 	x := &Index{core: core{store: s, shard: shard, at: at}, deleted: map[string]bool{}}
 	c, splits, entries, heads := &x.core, &x.Splits, &x.Entries, &x.Heads
-	x.Entries = Entries{core: c, splits: splits, opened: opened{shard: shard, room: s.opened}}
+	x.Entries = Entries{core: c, splits: splits, erasures: &x.Erasures,
+		opened: opened{shard: shard, room: s.opened}}
 	x.Heads = Heads{core: c, splits: splits, changed: map[string]*headSlot{}}
 	x.Snapshots = Snapshots{core: c, heads: heads, added: map[string][]SnapshotPointer{}, spilled: map[string][]Pair{}}
 	x.IDs = IDs{core: c, added: map[uint64]Known{}, forgotten: map[uint64]bool{}, filters: map[uint64]*filter{}}
@@ -95,7 +96,7 @@ func newIndex(s *Store, shard uint64, at applied) *Index {
 	x.Splits = Splits{core: c}
 	x.Pins = Pins{core: c, splits: splits, entries: entries, heads: heads, snapshots: &x.Snapshots}
 	x.Receipts = Receipts{core: c}
-	x.Erasures = Erasures{core: c, added: map[string]Erasure{}}
+	x.Erasures = Erasures{core: c, added: map[string]Erasure{}, redacted: map[string]Erasure{}}
 	x.Archive = Archive{core: c, erasures: &x.Erasures, local: &x.Local}
 	x.Local = Local{core: c, splits: splits}
 	x.oldestLong = x.oldestLongBucket()
@@ -268,6 +269,8 @@ func (x *Index) apply(h *entry.Header, r *entry.Record) error {
 			x.erase(r, r.Seq, h.Index)
 		}
 		return nil
+	case entry.Redaction:
+		return x.redact(h.Index, r)
 	case entry.CompactionMark:
 		return nil
 	case entry.Session:

@@ -14,7 +14,7 @@ func (x *Index) openLifecycle() error {
 	x.Archive.manifest, manifestErr = loadManifest(db, x.shard)
 	x.floor, x.upgraded, floorErr = loadFloorState(db, x.shard)
 	x.Local.state, localErr = loadLocal(db, x.shard)
-	if err := errors.Join(manifestErr, floorErr, localErr); err != nil {
+	if err := errors.Join(manifestErr, floorErr, localErr, x.Erasures.open()); err != nil {
 		return err
 	}
 	truncated, sealed := x.Local.state.truncated.Index, x.Archive.manifest.Sealed
@@ -53,7 +53,7 @@ func (x *Index) applyMaintenance(r *entry.Record) error {
 func (x *Index) erase(r *entry.Record, through, at uint64) {
 	grain := string(x.grain(r))
 	x.dirty, x.deleted[grain] = true, true
-	x.Erasures.note(grain, through, at, r.Time)
+	x.Erasures.note(grain, Erasure{Through: through, At: at, Time: r.Time})
 }
 
 // finishEntry stores the effects of an entry's storage records, which have no copy in memory.

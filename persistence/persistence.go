@@ -27,14 +27,15 @@ import (
 // StoreFormat is the version of the keys. A store of a higher one is refused. A store is made with the first one, and gets
 // the second with the first shard that is made by a split: a version that knows none would show what is not there any more.
 // The third comes with the first manifest change or deleted grain, and the fourth before segments of format 2.
-// The fifth comes with the first snapshot in a head.
+// The fifth comes with the first snapshot in a head, and the sixth with the first redaction.
 const (
 	firstFormat        = 1
 	splitFormat        = 2
 	floorFormat        = 3
 	rowSegmentFormat   = 4
 	headSnapshotFormat = 5
-	StoreFormat        = headSnapshotFormat
+	redactionFormat    = 6
+	StoreFormat        = redactionFormat
 )
 
 // DefaultCacheBytes is what a store uses for blocks and tables in memory.

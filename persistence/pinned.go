@@ -43,7 +43,7 @@ func pinKey[G string | []byte](shard uint64, grain G, family byte, n uint64) []b
 // GrainFetch returns a [Fetch] of applied entries for one grain: they may lack the records of others. Below the floor
 // they hold only its newest snapshot and its records after that.
 func (x *Pins) GrainFetch(grain []byte) Fetch {
-	return func(index uint64) (*entry.Directory, error) {
+	stored := func(index uint64) (*entry.Directory, error) {
 		if !x.belowFloor(index) {
 			return x.entries.extract(index, grain[bytes.LastIndexByte(grain, 0)+1:])
 		}
@@ -58,6 +58,7 @@ func (x *Pins) GrainFetch(grain []byte) Fetch {
 		}
 		return entry.OpenExcerpt(s.excerpt(grain))
 	}
+	return func(index uint64) (*entry.Directory, error) { return x.entries.erasures.redacting(index, stored) }
 }
 
 func (x *core) pinned(k []byte, index uint64) (*entry.Directory, error) {

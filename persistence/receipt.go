@@ -94,21 +94,29 @@ func (s *floorStep) pinOutcome(g *passedGrain, index uint64, r *entry.Record, re
 	replied := len(r.Reply) > 0 || decision != nil
 	asked := repeatable && r.Sequence == 0 && replied // a producer gets no replies
 	needed := r.Type == entry.Answer || asked || repeatable && len(r.Reason) > 0 || deferral(r) != nil
-	bucket, inWindow := s.x.Receipts.bucket(r)
+	_, inWindow := s.x.Receipts.bucket(r)
 	if !needed || !inWindow {
 		return
 	}
-	of := byte(outcomeOfTurn)
 	kept := entry.Record{Type: r.Type, Ordinal: r.Ordinal, Seq: r.Seq, Time: r.Time, Reason: r.Reason, Reply: r.Reply,
 		Effects: deferral(r)}
 	if r.Type == entry.Answer {
-		of, kept.Event, kept.Payload = outcomeOfAnswer, r.Event, r.Payload
+		kept.Event, kept.Payload = r.Event, r.Payload
 	}
 	if decision != nil {
 		kept.Logic, kept.Event = r.Logic, r.Event // they select the handler that replies with the value
 		kept.Extensions = []entry.Extension{{ID: entry.ExtensionValue, Data: decision}}
 	}
-	s.pin(append(appendAsked(appendBucket(key(s.x.shard, keyOutcome), bucket), g.name, r.Seq), of), index, kept)
+	s.pin(s.outcomeKey(g, r), index, kept)
+}
+
+func (s *floorStep) outcomeKey(g *passedGrain, r *entry.Record) []byte {
+	bucket, _ := s.x.Receipts.bucket(r)
+	of := byte(outcomeOfTurn)
+	if r.Type == entry.Answer {
+		of = outcomeOfAnswer
+	}
+	return append(appendAsked(appendBucket(key(s.x.shard, keyOutcome), bucket), g.name, r.Seq), of)
 }
 
 // Receipts is the family of receipt and outcome keys: what a duplicate or a late answer needs of a record below the

@@ -14,6 +14,8 @@ type Sealed struct {
 	// Last is its last index below the floor. A place there may have [AnyData].
 	Last    uint64
 	Objects archive.Store
+	// Redacted says that pending redactions replace some of its records, so that derived data must not be read.
+	Redacted bool
 	// ErasedThrough returns the index up to which the records of a key are deleted, although the segment may have them.
 	// It is nil if no grain of the kind awaits its erasure.
 	ErasedThrough func(key []byte) (uint64, error)
@@ -35,7 +37,11 @@ func (s *Store) ReadSealed(shard, index uint64, kind string, read func(*Sealed) 
 	} else if err != nil {
 		return err
 	}
-	sealed := &Sealed{Segment: info, Last: min(info.Last, floor.Index), Objects: tier.objects}
+	stale, err := hasReplacements(db, shard, info.First, info.Last)
+	if err != nil {
+		return err
+	}
+	sealed := &Sealed{Segment: info, Last: min(info.Last, floor.Index), Objects: tier.objects, Redacted: stale}
 	pending, err := hasErasures(db, shard, kind)
 	if pending {
 		sealed.ErasedThrough = func(key []byte) (uint64, error) {

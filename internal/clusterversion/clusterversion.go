@@ -8,5 +8,5 @@ const (
 	// Floor is the version of the previous release. It is always active, so nothing up to it has a gate.
 	Floor uint32 = 7
 	// Latest is the highest version that this binary supports.
-	Latest uint32 = 7
+	Latest uint32 = 8
 )

@@ -48,6 +48,13 @@ func directoryHash(key []byte) uint32 { return uint32(xxhash.Sum64(key)) }
 // Size is roughly what the directory and its data take in memory, in bytes.
 func (d *Directory) Size() int { return d.size }
 
+// Edited returns a directory of the same entry that passes each record to edit before it returns it.
+func (d *Directory) Edited(edit func(*Record) error) *Directory {
+	edited := *d
+	edited.reader.edit = edit
+	return &edited
+}
+
 // Reader returns a reader at a record.
 func (d *Directory) Reader(ordinal int) (*Reader, error) {
 	if d.reader.ordinals != nil {
@@ -87,11 +94,9 @@ func (d *Directory) Records(dst []Record, tenant, kind string, key []byte) ([]Re
 			continue
 		}
 		dst = append(dst, Record{})
-		rec := &dst[len(dst)-1]
-		if err := r.record(rec, body); err != nil {
-			return dst, fmt.Errorf("record %d: %w", i, err)
+		if err := r.decode(&dst[len(dst)-1], body, i); err != nil {
+			return dst, err
 		}
-		rec.Ordinal = r.ordinal(i)
 	}
 	return dst, nil
 }

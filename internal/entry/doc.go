@@ -25,8 +25,8 @@
 //	uv      codec of the records (0 as they are)
 //	uv      compression dictionary id (0 none)
 //	uv      encryption key id (0 none)
-//	uv      feature level: a reader below it must stop (4 with extensions 12 to 20, 3 with record types from 15,
-//	        2 with type 14, otherwise 1)
+//	uv      feature level: a reader below it must stop (5 with type 19 or extension 22, 4 with extensions 12 to
+//	        20, 3 with types 15 to 18, 2 with type 14, otherwise 1)
 //	uv      shard lineage
 //	uv      execution term: the term in which the turns ran
 //	uv      index that the leader gave this entry
@@ -137,6 +137,15 @@
 // bytes, then uv size, checksum, first index, last index, first and last journal time.
 //
 // Extension 8 has no data and marks a snapshot that was taken for the floor. It may be in a later entry than its seq.
+//
+// # Redactions
+//
+// A redaction (type 19) names a grain and replaces some of its earlier records. Its payload is uv count, then an excerpt
+// with one record as bytes for each. It takes no seq, and is first in its entry. If the shard owns the grain and its kind
+// has a state, a state replacement and its snapshot follow, and nothing else.
+//
+// Extension 22 has no data. It marks a replacement, and every turn of the grain from the first replacement up to the
+// redaction. Such a turn has no state digest, and its replay need not give its effects. Both need cluster version 8.
 //
 // # Excerpt: records that outlive their entry
 //

@@ -18,11 +18,12 @@ const (
 	// FeatureLevel is the level of an entry that every release can read. An entry names the lowest level it needs.
 	FeatureLevel = 1
 	// MaxFeatureLevel rises when a record gets a meaning that an older reader must not skip.
-	MaxFeatureLevel = headSnapshotLevel
+	MaxFeatureLevel = redactionLevel
 
 	replacementLevel  = 2
 	storageLevel      = 3
 	headSnapshotLevel = 4
+	redactionLevel    = 5
 )
 
 // ErrCorrupt is at the root of every error about bytes that are not what was written.
@@ -201,7 +202,8 @@ type Reader struct {
 	next  int
 	data  []byte
 
-	ordinals []uint32 // of an excerpt's records
+	ordinals []uint32            // of an excerpt's records
+	edit     func(*Record) error // see [Directory.Edited]
 }
 
 // Size of the entry in bytes.
@@ -259,7 +261,7 @@ func (r *Reader) Reset(data []byte) error {
 	if d.bad {
 		return fmt.Errorf("entry: %w: bad name table or record count", ErrCorrupt)
 	}
-	r.rest, r.next, r.data, r.ordinals = d.buf, 0, data, nil
+	r.rest, r.next, r.data, r.ordinals, r.edit = d.buf, 0, data, nil, nil
 	return nil
 }
 
@@ -277,11 +279,20 @@ func (r *Reader) Next(rec *Record) (bool, error) {
 	if err != nil {
 		return false, err
 	}
+	err = r.decode(rec, body, ordinal)
+	return err == nil, err
+}
+
+// decode reads the i-th stored record from its bytes.
+func (r *Reader) decode(rec *Record, body []byte, i int) error {
 	if err := r.record(rec, body); err != nil {
-		return false, fmt.Errorf("record %d: %w", ordinal, err)
+		return fmt.Errorf("record %d: %w", i, err)
 	}
-	rec.Ordinal = r.ordinal(ordinal)
-	return true, nil
+	rec.Ordinal = r.ordinal(i)
+	if r.edit != nil {
+		return r.edit(rec)
+	}
+	return nil
 }
 
 // Skip passes over n records without reading them.

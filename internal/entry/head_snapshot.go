@@ -57,6 +57,8 @@ func (x Extension) level() uint64 {
 	switch x.ID {
 	case ExtensionHead, ExtensionCovered, ExtensionSpill, ExtensionFingerprint, ExtensionForget:
 		return headSnapshotLevel
+	case ExtensionRedacted:
+		return redactionLevel
 	}
 	return FeatureLevel
 }

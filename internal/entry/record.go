@@ -30,19 +30,23 @@ const (
 	Floor          Type = 16 // the floor rose
 	Erase          Type = 17 // a grain that shares history with this shard was deleted
 	Prune          Type = 18 // keys of grains that a split gave away were dropped
-	lastType            = Prune
+	Redaction      Type = 19 // earlier records of a grain were replaced
+	lastType            = Redaction
 )
 
 var typeNames = [...]string{Input: "input", Void: "void", DeadLetter: "dead letter", Snapshot: "snapshot",
 	LogicChange: "logic change", Tombstone: "tombstone", Timer: "timer", Session: "session", Expiry: "expiry",
 	CompactionMark: "compaction mark", Answer: "answer", Settlement: "settlement", Split: "split",
-	Replacement: "state replacement", Manifest: "manifest change", Floor: "floor", Erase: "erasure", Prune: "prune"}
+	Replacement: "state replacement", Manifest: "manifest change", Floor: "floor", Erase: "erasure", Prune: "prune",
+	Redaction: "redaction"}
 
 // level is the feature level that a reader needs for the type.
 func (t Type) level() uint64 {
 	switch {
 	case t == Replacement:
 		return replacementLevel
+	case t == Redaction:
+		return redactionLevel
 	case t >= Manifest:
 		return storageLevel
 	}

@@ -129,7 +129,7 @@ func newPlan(in Input) *plan {
 		name := string(persistence.AppendGrain(nil, "", e.Kind, e.Key))
 		due := p.erasures[name]
 		if e.At <= in.EraseThrough {
-			due.Through, due.At = max(due.Through, e.Through), max(due.At, e.At)
+			due = due.Merge(e)
 		}
 		p.erasures[name] = due
 	}
@@ -183,7 +183,7 @@ func (p *plan) needsRewrite(ctx context.Context, r *segment.Reader) (bool, error
 		if err != nil {
 			return false, err
 		}
-		if p.erasures[g.Name].At >= s.First || p.histories[g.Name].expiresAny(g.Runs) {
+		if p.erasures[g.Name].Reaches(s.First, s.Last) || p.histories[g.Name].expiresAny(g.Runs) {
 			return true, nil
 		}
 		kind, key := persistence.CutGrain(g.Name)

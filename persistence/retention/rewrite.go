@@ -7,7 +7,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/granary-dev/granary/grains/app/decided"
 	"github.com/granary-dev/granary/internal/entry"
 	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/segment"
@@ -16,6 +15,8 @@ import (
 // Rewrite is the work on one segment.
 type Rewrite struct {
 	Segment segment.Info
+	// Replacements are those of the segment's records. Load them before each attempt.
+	Replacements persistence.Replacements
 
 	plan  *plan
 	marks map[string]uint64
@@ -64,21 +65,24 @@ func (w *Rewrite) Edit(index uint64, r *entry.Record) segment.Action {
 	}
 	p := w.plan
 	w.name = persistence.AppendGrain(w.name[:0], r.Tenant, r.Kind, r.Key)
-	if e := p.erasures[string(w.name)]; index <= e.Through || r.Type == entry.Erase && index <= e.At {
+	e := p.erasures[string(w.name)]
+	if index <= e.Through || (r.Type == entry.Erase || r.Type == entry.Redaction) && index <= e.At {
 		if r.Type == entry.Tombstone {
 			w.mark(persistence.ErasedTombstoneMark, index)
 		}
 		return segment.Drop
 	}
+	replaced := w.Replacements.Apply(index, r)
+	marked := e.Mark(index, r)
 	expired := w.expires(index, r)
 	kept, dropped := w.editMessages(index, r)
 	switch {
 	case kept == 0 && (expired || r.Type == entry.CompactionMark):
 		return segment.Drop
 	case expired:
-		keepOnlyMessages(r)
+		persistence.KeepOnlyMessages(r)
 		return segment.Replace
-	case dropped > 0:
+	case dropped > 0 || replaced || marked:
 		return segment.Replace
 	}
 	return segment.Keep
@@ -111,9 +115,6 @@ func (w *Rewrite) expires(index uint64, r *entry.Record) bool {
 	return true
 }
 
-// droppedEffect keeps the numbering of the effects after it.
-var droppedEffect = entry.Effect{Type: entry.Publish}
-
 func (w *Rewrite) editMessages(index uint64, r *entry.Record) (kept, dropped int) {
 	for i := range r.Effects {
 		switch stream := r.Effects[i].Stream; {
@@ -130,20 +131,8 @@ func (w *Rewrite) editMessages(index uint64, r *entry.Record) (kept, dropped int
 			kept++
 			continue
 		}
-		r.Effects[i] = droppedEffect
+		r.Effects[i] = entry.DroppedEffect()
 		dropped++
 	}
 	return kept, dropped
-}
-
-// keepOnlyMessages turns an expired record into a placeholder for the stream messages that outlive it.
-func keepOnlyMessages(r *entry.Record) {
-	for i := range r.Effects {
-		if r.Effects[i].Stream == "" {
-			r.Effects[i] = droppedEffect
-		}
-		r.Effects[i].Payload = decided.Payload(r, &r.Effects[i])
-	}
-	*r = entry.Record{Type: entry.CompactionMark, Ordinal: r.Ordinal, Tenant: r.Tenant, Kind: r.Kind, Key: r.Key,
-		Seq: r.Seq, Time: r.Time, Effects: r.Effects}
 }

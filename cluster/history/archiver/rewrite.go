@@ -259,6 +259,10 @@ func (l *leader) rewrite(ctx context.Context, p *pass) error {
 		if err != nil {
 			return err
 		}
+		r.Replacements, err = l.cfg.Store.Replacements(l.Shard, r.Segment.First, r.Segment.Last)
+		if err != nil {
+			return err
+		}
 		if changed, err := segment.Rewrite(ctx, w, src, r.Edit); err != nil || changed > 0 {
 			return err
 		}

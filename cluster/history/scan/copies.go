@@ -73,6 +73,9 @@ func (p *page) readCopy(ctx context.Context, j *JournalPage, sealed *persistence
 		advance(last)
 		return nil
 	}
+	if sealed.Redacted {
+		return errNoCopy
+	}
 	r, err := columns.Open(ctx, sealed.Objects, segment.Info(sealed.Segment))
 	defer func() {
 		j.Bytes += r.Bytes
