@@ -29,6 +29,7 @@ const methodConfig = `"methodConfig": [{
       {"service": "granary.app.v1.AppService", "method": "SendEvents"},
       {"service": "granary.app.v1.AppService", "method": "GetFeatures"},
       {"service": "granary.app.v1.AppService", "method": "PreviewEvent"},
+      {"service": "granary.app.v1.AppService", "method": "ListErasures"},
       {"service": "granary.app.v1.AppService", "method": "PreviewDeletion"},
       {"service": "granary.app.v1.AppService", "method": "ExplainDecision"},
       {"service": "granary.app.v1.AppService", "method": "ChangeLists"},

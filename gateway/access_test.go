@@ -53,7 +53,7 @@ var permitted = map[string]string{
 		AppService/AcceptTraining AppService/ChangeLists POST:/apps/{app}/lists/{name}
 		AppService/EditList POST:/apps/{app}/lists/{name}/edit AppService/ReplaceList POST:/apps/{app}/lists/{name}/replace
 		RetractionService/RetractEvents RetractionService/UndoImport /apps/{app}/retract/{event}
-		AppService/PreviewDeletion AppService/RebuildApp SourceService/SetSourceSecrets
+		AppService/PreviewDeletion AppService/ListErasures AppService/RebuildApp SourceService/SetSourceSecrets
 		ActorService/DeleteActor DELETE:/apps/{app}/actors/{actor}/{key}
 		AppService/DeleteApp AppService/DeleteEntity DELETE:/apps/{app}/entities/{entity}/{key}
 		SubscriptionService/CreateSubscription ViewService/CreateView ViewService/DeleteView ViewService/SkipViewRows`,

@@ -24,6 +24,8 @@ const (
 	VersionConflict = "VERSION_CONFLICT"
 	// ConfirmationRequired refuses a version with harms that the caller has not confirmed.
 	ConfirmationRequired = "CONFIRMATION_REQUIRED"
+	// ErasureIncomplete fails a deletion that has left the key somewhere.
+	ErasureIncomplete = "ERASURE_INCOMPLETE"
 	// KeyChanging refuses a deletion while the pending version changes the entity's key.
 	KeyChanging = "KEY_CHANGING"
 	// KeysListed refuses a version in which blocked or allowed keys would lose their effect.

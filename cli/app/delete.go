@@ -10,7 +10,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/granary-dev/granary/cli"
-	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/grains/app/table"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
@@ -27,27 +26,22 @@ func deleteCommand(a *cli.App, t *cli.Target) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "delete APP (ENTITY | ACTOR) KEY",
 		Short: "Delete one key of an entity, or one actor",
-		Long: `Deletes the features of one key, and the events that are stored with it. This cannot be undone. Those events
-leave first, last and top of other entities, but stay in their other features. Their chargebacks are deleted too, as are
-the key's events from before the entity's key changed, and the keys that contain it, such as ada/eur of
-[customer, currency]. ENTITY@0 names the entity's first keys.
+		Long: `Erases one key from the app. This cannot be undone. The key's features and the events that it owns are deleted,
+with their chargebacks and cases, the keys that contain it, such as ada/eur of [customer, currency], and the actors that
+take their key from its field. The events of other owners lose the key, and still count. So do all copies, such as other
+entities' last values, decisions and the topics that feed the app. ENTITY@0 names the entity's first keys.
 
-The command searches the app's history for events of other owners that have the key or label its events. It lists each
-such owner with the command that deletes it, and then fails, also when it is repeated and with --dry-run. The events
-that name an item of a ranking are only counted.
+--with-owners says that the key is a person. Their events of other owners are erased whole, and the keys that only they
+have used are deleted, such as a cookie with its events from before the login. It also works after a plain deletion.
 
-Use --with-owners only for a person's key. It also deletes a user's cookies with their events from before the login,
-unless another user has logged in with them or some of their history has expired.
+The command fails and names the place if something keeps the key, such as the state of another actor. Entries in lists
+stay. If the command is interrupted, the cluster continues the erasure; granary status shows it.
 
-The actors that have received or sent the key's events stay. The command lists them with the commands that delete them.
 An actor is deleted with its timers, history and dead letters. The callers that wait for it get an error.
 
-JSON output: app, entity, key, dryRun, existed, erased (events by type), owners and dependents (also deleted), remaining
-(grain, event, count, exclusive, command, its loss, and a retract command), remainingKeys (entity, key, dependent,
-command), actors (actor, key, command), moreActors, incomplete (features), truncated, mentions, spared (the generations
-that keep an equal key), and the other places that may keep its values: copiedBy (features), countedBy (entities),
-timers, lists and feeds.
-For an actor: app, actor, key, dryRun, existed.`,
+JSON output: app, entity, key, dryRun, existed, erased and redacted (events by type), owners, dependents and
+deletedActors (also deleted), records (replaced copies), incomplete (features), mentions, spared (the generations that keep
+an equal key), lists and obstacles (only in a dry run). For an actor: app, actor, key, dryRun, existed.`,
 		Example: `  granary app delete payments card c1 --yes
   granary app delete store user ada --with-owners --dry-run
   granary app delete bank wallet/ada --yes`,
@@ -69,23 +63,25 @@ For an actor: app, actor, key, dryRun, existed.`,
 				return d.deleteActor(cmd.Context(), a, t.For(cmd))
 			}
 			allowScan(cmd, t)
-			stop := a.Waiting(cmd.Context(), "searching the history for "+d.subject())
-			r, err := d.call(cmd.Context(), appv1.NewAppServiceClient(t.For(cmd)))
+			client := appv1.NewAppServiceClient(t.For(cmd))
+			stop := a.NewLiveLine().Follow(cmd.Context(), func(ctx context.Context) string { return d.progress(ctx, client) })
+			r, err := d.call(cmd.Context(), client)
 			stop()
 			if err != nil {
 				return err
 			}
 			err = a.Result(d.view(r), d.describe(r))
-			if err != nil {
+			if err != nil || len(r.Obstacles) == 0 {
 				return err
 			}
-			return d.checkComplete(r)
+			return cli.Fail("remove the key there first", "app delete: %s would keep %s",
+				cli.Plural(len(r.Obstacles), "place"), d.subject())
 		},
 	}
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "confirm the deletion; required without --dry-run")
-	cmd.Flags().BoolVar(&d.dryRun, "dry-run", false, "show what would be deleted and what would remain")
+	cmd.Flags().BoolVar(&d.dryRun, "dry-run", false, "show what would be erased, and what would keep the key")
 	cmd.Flags().BoolVar(&d.WithOwners, "with-owners", false,
-		"also delete the other owners of its events that store nobody else's")
+		"the key is a person: erase their events of other owners whole, and the keys that only they have used")
 	return cmd
 }
 
@@ -119,29 +115,16 @@ func commandLine(command string, args ...string) string {
 	return "granary " + command
 }
 
-// removal returns the command that erases some remaining events, with all others in their grain.
-func (d *deletion) removal(left *appv1.RemainingEvents) string {
-	if left.Entity == "" {
-		return commandLine("grain delete --yes", left.Grain)
+// progress describes the erasure that has reported last. A status does not have the key.
+func (d *deletion) progress(ctx context.Context, client appv1.AppServiceClient) string {
+	listed, _ := client.ListErasures(ctx, &appv1.ListErasuresRequest{App: d.App}) // the deletion reports any error
+	for _, e := range slices.Backward(listed.GetErasures()) {
+		if !d.dryRun && e.Entity == d.Entity && e.Failure == "" {
+			return fmt.Sprintf("erasing %s: %s (%.0f%%), %s replaced", d.subject(), e.Phase, 100*e.Done,
+				cli.Plural(e.Records, "record"))
+		}
 	}
-	return commandLine("app delete --yes", d.App, left.Entity, left.Key)
-}
-
-// retraction returns the command that retracts some remaining events and no others, or "".
-func (d *deletion) retraction(left *appv1.RemainingEvents) string {
-	if len(left.Ids) == 0 || left.Exclusive {
-		return ""
-	}
-	args := append([]string{d.App, left.Event}, left.Ids...)
-	return commandLine("app retract --yes --owner="+cli.ShellQuote(left.Owner), args...)
-}
-
-func (d *deletion) keyRemoval(left *appv1.RemainingKey) string {
-	return commandLine("app delete --yes", d.App, left.Entity, left.Key)
-}
-
-func (d *deletion) actorRemoval(left *appv1.RemainingActor) string {
-	return commandLine("app delete --yes", d.App, left.Actor, left.Key)
+	return "searching the history for " + d.subject()
 }
 
 func eventCounts(byType map[string]uint32) (texts []string) {
@@ -151,50 +134,14 @@ func eventCounts(byType map[string]uint32) (texts []string) {
 	return texts
 }
 
-// lossOf describes what else the deletion of a grain erases, or returns "".
-func lossOf(left *appv1.RemainingEvents) string {
-	events := eventCounts(left.Others)
-	if left.Partial {
-		events = append(events, "later events that were not counted")
-	}
-	_, key, _ := strings.Cut(left.Grain, "/")
-	_, entity, _ := plan.SplitKey(key)
-	if entity == plan.Unowned { // it has no features
-		return strings.Join(events, ", ")
-	}
-	loss := "its features, but no other event"
-	if len(events) > 0 {
-		loss = "its features, and these with their labels: " + strings.Join(events, ", ")
-	}
-	if left.Item {
-		loss += "; the item is not ranked until you import the catalogue again"
-	}
-	return loss
-}
-
 func (d *deletion) view(r *appv1.DeleteEntityResponse) map[string]any {
-	remaining := []map[string]any{}
-	for _, left := range r.Remaining {
-		remaining = append(remaining, map[string]any{"grain": left.Grain, "event": left.Event, "count": left.Count,
-			"exclusive": left.Exclusive, "command": d.removal(left), "loss": lossOf(left), "retract": d.retraction(left)})
-	}
-	keys := []map[string]any{}
-	for _, left := range r.RemainingKeys {
-		keys = append(keys, map[string]any{"entity": left.Entity, "key": left.Key, "dependent": left.Dependent,
-			"command": d.keyRemoval(left)})
-	}
-	actors := []map[string]any{}
-	for _, left := range r.Actors {
-		actors = append(actors, map[string]any{"actor": left.Actor, "key": left.Key, "command": d.actorRemoval(left)})
-	}
-	erased := map[string]uint32{}
+	erased, redacted := map[string]uint32{}, map[string]uint32{}
 	maps.Copy(erased, r.Erased)
+	maps.Copy(redacted, r.Redacted)
 	return map[string]any{"app": d.App, "entity": d.Entity, "key": d.Key, "dryRun": d.dryRun, "existed": r.Existed,
-		"owners": orEmpty(r.Owners), "dependents": orEmpty(r.Dependents), "remaining": remaining, "truncated": r.Truncated,
-		"erased": erased, "remainingKeys": keys, "incomplete": orEmpty(r.Incomplete),
-		"actors": actors, "moreActors": r.MoreActors,
-		"mentions": r.Mentions, "spared": orEmpty(r.Spared), "copiedBy": orEmpty(r.CopiedBy),
-		"countedBy": orEmpty(r.CountedBy), "timers": orEmpty(r.Timers), "lists": orEmpty(r.Lists), "feeds": orEmpty(r.Feeds)}
+		"erased": erased, "redacted": redacted, "owners": orEmpty(r.Owners), "dependents": orEmpty(r.Dependents),
+		"deletedActors": orEmpty(r.DeletedActors), "records": r.Records, "incomplete": orEmpty(r.Incomplete),
+		"mentions": r.Mentions, "spared": orEmpty(r.Spared), "lists": orEmpty(r.Lists), "obstacles": orEmpty(r.Obstacles)}
 }
 
 // deletionText collects lines that are safe for a terminal.
@@ -219,6 +166,9 @@ func (d *deletion) tense(past, conditional string) string {
 
 func (d *deletion) describe(r *appv1.DeleteEntityResponse) string {
 	text := deletionText{d.subject() + " does not exist"}
+	if len(r.Erased)+len(r.Redacted) > 0 {
+		text[0] = d.subject() + " has no features"
+	}
 	if r.Existed {
 		text[0] = d.tense("deleted ", "would delete ") + d.subject()
 	}
@@ -227,16 +177,13 @@ func (d *deletion) describe(r *appv1.DeleteEntityResponse) string {
 	for _, grain := range r.Owners {
 		text.addf("%s %s", also, grain)
 	}
+	text.addNames(also+" the actors", r.DeletedActors)
 	text.addNames(d.tense("erased", "would erase"), eventCounts(r.Erased))
+	text.addNames(d.tense("removed", "would remove")+" the key from", eventCounts(r.Redacted))
 	for _, feature := range r.Incomplete {
 		text.addf("where %s came from an erased event, it %s null, and SQL reads it only together with _incomplete",
 			feature, d.tense("is now", "would be"))
 	}
-	text.addNames("the stored decisions and training sets of other keys may keep its values in", r.CopiedBy)
-	text.addNames("its key and counted values may stay in the grains and histories of", r.CountedBy)
-	text.addf("for 48 hours, its key and values may stay in the histories of helper grains, such as tallies")
-	text.addNames("until 48 hours after they are due, its key may stay in the timers", r.Timers)
-	text.addNames("its messages may stay in the topics and dead-letter topics of the subscriptions", r.Feeds)
 	return strings.Join(append(text, d.describeKept(r)...), "\n")
 }
 
@@ -254,71 +201,10 @@ func (d *deletion) describeKept(r *appv1.DeleteEntityResponse) (text deletionTex
 		text.addf("%s its entry in %s; to remove it, run: %s", kept, list, command)
 	}
 	if r.Mentions > 0 {
-		text.addf("%s %s of other owners with this item", kept, cli.Plural(r.Mentions, "event"))
+		text.addf("%s an equal text in %s, in members that are no key of %s", kept, cli.Plural(r.Mentions, "event"), d.Entity)
 	}
-	for _, left := range r.RemainingKeys {
-		why := "which its events name and may be personal"
-		if left.Dependent {
-			why = "which contains its key"
-		}
-		text.addf("%s %s %s, %s; to delete it with its features, run: %s", kept, left.Entity, left.Key, why,
-			d.keyRemoval(left))
-	}
-	for _, left := range r.Actors {
-		text.addf("%s the actor %s/%s, which has had its events; to delete it with all its state, run: %s", kept, left.Actor,
-			left.Key, d.actorRemoval(left))
-	}
-	if len(r.Actors) > 0 {
-		text.addf("other actors may have its values from calls; search their SQL tables")
-	}
-	if r.MoreActors {
-		text.addf("more actors have had its events than are shown; delete these, and repeat the command")
-	}
-	text = append(text, d.describeRemaining(r.Remaining)...)
-	if r.Truncated {
-		text.addf("more events have the key than are shown")
+	for _, obstacle := range r.Obstacles {
+		text.addf("%s", obstacle)
 	}
 	return text
-}
-
-func (d *deletion) describeRemaining(all []*appv1.RemainingEvents) (text deletionText) {
-	for i, left := range all {
-		text.addf("%s %s in %s", d.tense("kept", "would keep"), cli.Plural(left.Count, left.Event+" event"), left.Grain)
-		if command := d.retraction(left); command != "" {
-			text.addf("  to remove %d from features and event tables, but not from the history, run: %s", len(left.Ids), command)
-		}
-		if i+1 < len(all) && all[i+1].Grain == left.Grain {
-			continue
-		}
-		loss := lossOf(left)
-		if loss == "" {
-			text.addf("  it has nothing else; to delete it, run: %s", d.removal(left))
-			continue
-		}
-		text.addf("  deleting the grain also erases %s", loss)
-		if left.Exclusive {
-			text.addf("  it has no events of another %s; to delete it, run: %s", d.Entity, d.removal(left))
-		} else {
-			text.addf("  it may have other people's data; to delete all of it, run: %s", d.removal(left))
-		}
-	}
-	return text
-}
-
-// checkComplete fails if events of the key remain, or keys that contain it.
-func (d *deletion) checkComplete(r *appv1.DeleteEntityResponse) error {
-	next := "check each grain with granary grain history before you delete it, or let retention remove the events"
-	switch {
-	case len(r.Remaining) == 0 && slices.ContainsFunc(r.RemainingKeys, (*appv1.RemainingKey).GetDependent):
-		return cli.Fail("if the key is a person, add --with-owners to delete them",
-			"app delete: some keys that contain %s %s", d.subject(), d.tense("remain", "would remain"))
-	case len(r.Remaining) == 0 && (!r.Truncated || r.Mentions > 0):
-		return nil
-	case len(r.Remaining) == 0:
-		next = "repeat the deletion to find the rest"
-	case slices.ContainsFunc(r.Remaining, (*appv1.RemainingEvents).GetExclusive):
-		next = "if the key is a person, add --with-owners to delete the grains without events of another " + d.Entity
-	}
-	return cli.Fail(next, "app delete: some events of %s %s with other owners", d.subject(),
-		d.tense("remain", "would remain"))
 }

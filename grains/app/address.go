@@ -61,6 +61,20 @@ func DeletionMarker(g grains.Ref) grains.Ref {
 // PersonKey returns the key under which an app's deletions note that a grain key was erased as a person's.
 func PersonKey(key string) string { return key + "\x00person" }
 
+// ErasureID names the erasure of the grain key with a [KeyHash].
+func ErasureID(hash uint64, withOwners bool) string {
+	if withOwners {
+		return fmt.Sprintf("%016x-owners", hash)
+	}
+	return fmt.Sprintf("%016x", hash)
+}
+
+// ErasureRef returns the grain of the unfinished erasure with an [ErasureID].
+func ErasureRef(app, id string) grains.Ref { return grains.Ref{Kind: ErasureKind, Key: app + "/" + id} }
+
+// ErasureLogKey returns the key of the grain of [DeletionsKind] whose history has a Deletion for each erasure of an app.
+func ErasureLogKey(app string) string { return app + "/erasures" }
+
 // FirstRetractionGrain returns the grain that gets a Deletion before an app's first RetractEvent. Its history has
 // the retractions of deleted owners.
 func FirstRetractionGrain(app string) string { return DeletionsKind + "/" + RetractionsKey(app) }

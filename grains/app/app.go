@@ -19,6 +19,7 @@
 //	actorkind     scripted actors, outlets and outboxes     actors
 //	backfillkind  the progress of a backfill                entities, cases, the registry
 //	deletionkind  which keys were deleted
+//	erasurekind   the erasures that have not finished
 //	orderkind     which history was loaded out of order
 //	sourcekind    the secrets and counts of sources
 //	faultkind     rates of refused events and failed rules
@@ -63,6 +64,9 @@ const (
 	BackfillKind = "granary.backfill"
 	// DeletionsKind has a grain for each app.
 	DeletionsKind = "granary.deletions"
+	// ErasureKind has the keys APP/ID, and ErasuresKind one grain that lists them.
+	ErasureKind  = "granary.erasure"
+	ErasuresKind = "granary.erasures"
 	// CaseKind has the keys APP/EVENT/ID.
 	CaseKind = "granary.case"
 	// LearnerKind has a grain for each label, and ModelKind one for each label and imported model.
@@ -100,6 +104,8 @@ const (
 	// IndexGrain, with the key IndexKey, is the only grain of IndexKind.
 	IndexGrain = IndexKind + "/" + IndexKey
 	IndexKey   = "all"
+	// ErasuresGrain is the only grain of ErasuresKind.
+	ErasuresGrain = ErasuresKind + "/" + IndexKey
 )
 
 const (
@@ -122,7 +128,7 @@ func IsStream(name string) bool { return slices.Contains(Streams, name) }
 
 // BookkeepingKinds are those whose old history is not needed. It is large or copies keys, so it expires soon.
 var BookkeepingKinds = []string{CombinerKind, BackfillKind, TallyKind, LearnerKind, ModelKind, FaultsKind, OrderKind,
-	SourcesKind, TimerKind, TimerQueueKind, OutletKind, OutboxKind}
+	SourcesKind, TimerKind, TimerQueueKind, OutletKind, OutboxKind, ErasuresKind}
 
 // BoundedStateBytes covers the kinds that limit their own states. Only a sample of very wide events exceeds it.
 const BoundedStateBytes = 16 << 20

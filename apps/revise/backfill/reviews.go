@@ -5,6 +5,7 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/apps/stored/entities"
+	"github.com/granary-dev/granary/cluster/routing/shardcall"
 	"github.com/granary-dev/granary/grains/app"
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/grains/system/review"
@@ -42,7 +43,7 @@ func (w *worker) repairReview(ctx context.Context, listed actors.ListedGrain) er
 		return err
 	}
 	if state.Mark == nil && listed.Seq != review.OpenSeq { // a listing would take it for resolved
-		err = w.reopen(ctx, grain, state.Opened)
+		err = Reopen(ctx, w.Grains, grain, state.Opened)
 	}
 	if err != nil {
 		return err
@@ -60,14 +61,15 @@ func (w *worker) repairReview(ctx context.Context, listed actors.ListedGrain) er
 	return err
 }
 
-func (w *worker) reopen(ctx context.Context, grain string, opened *pb.OpenReview) error {
-	remove, err := w.Grains.Event(grain, &pb.RemoveReview{})
+// Reopen replaces the grain of an open review, because only a new grain is an open one.
+func Reopen(ctx context.Context, g *shardcall.Grains, grain string, opened *pb.OpenReview) error {
+	remove, err := g.Event(grain, &pb.RemoveReview{Reopen: true})
 	if err != nil {
 		return err
 	}
-	open, err := w.Grains.Event(grain, opened)
+	open, err := g.Event(grain, opened)
 	if err == nil {
-		_, err = w.Grains.CommitAll(ctx, []actors.Event{remove, open})
+		_, err = g.CommitAll(ctx, []actors.Event{remove, open})
 	}
 	return err
 }

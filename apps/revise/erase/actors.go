@@ -6,88 +6,140 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/apps/revise/erase/scrub"
 	"github.com/granary-dev/granary/apps/stored/eventlog"
+	"github.com/granary-dev/granary/cluster/history/search"
 	"github.com/granary-dev/granary/cluster/routing/answer"
+	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/app"
 	"github.com/granary-dev/granary/grains/app/kinds/actorkind"
-	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	"github.com/granary-dev/granary/internal/entry"
 )
 
-// An actor's history has the fields of the events that it has received or sent. Actors are only reported, because one
-// such as a product's stock serves many people.
+// An actor is linked to the key if it has received or sent one of its events, has had the key in a member with the name
+// of its field, or has got it from a linked actor. An erasure redacts the history of such an actor, but never changes a
+// state: one that has the key is an obstacle, and its actor is left as it is.
 
-// noteActors records the actors of a record whose event is selected. They come from the record, so no edit hides one.
-func (s *survey) noteActors(r *actors.HistoryRecord, selects func(*eventlog.Event) bool) error {
-	event, err := eventlog.DecodeRecord(r)
-	if event == nil || !selects(event) {
-		return err
-	}
+// linkActors takes an event of the key.
+func (s *survey) linkActors(event *eventlog.Event) {
 	for _, name := range event.Actors() {
-		s.noteActor(s.name + "/" + name)
+		s.scope.Actors = append(s.scope.Actors, app.ActorGrain(s.name+"/"+name))
+	}
+}
+
+// findOwnActors finds those that take their key from the field of a deleted one.
+func (s *survey) findOwnActors(ctx context.Context) error {
+	for _, key := range s.deletedKeys() {
+		entity := s.entityOf(key)
+		if entity == nil || !strings.HasPrefix(key, entity.Prefix) {
+			continue
+		}
+		for _, actor := range s.app.Active.ActorsKeyedBy(entity) {
+			grain := app.ActorGrain(actorkind.Prefix(s.name, actor) + key[len(entity.Prefix):])
+			s.scope.Grains, s.scope.Actors = append(s.scope.Grains, grain), append(s.scope.Actors, grain)
+			get, err := s.Grains.StartGet(ctx, grain)()
+			if err != nil && answer.Of(err).Reason != answer.LogicMissing { // a suspended grain cannot be read
+				return err
+			}
+			if err != nil || get.Seq > 0 {
+				s.response.DeletedActors = appendNew(s.response.DeletedActors, actor+"/"+key[len(entity.Prefix):])
+			}
+		}
 	}
 	return nil
 }
 
-// selectFound selects the records of a grain's found events. It takes them in order, because only its text shows which
-// event a Recheck continues.
-func (s *survey) selectFound(key string) func(*eventlog.Event) bool {
-	unsettled := map[string]bool{}
-	return func(e *eventlog.Event) bool {
-		_, isFound := s.found[key][e.Seq]
-		if isFound && e.Provisional {
-			unsettled[strings.Clone(e.Json)] = true
+// checkActors completes the linked actors, and returns the obstacles among all actors with their outboxes.
+func (s *survey) checkActors(ctx context.Context) (obstacles map[string]bool, _ error) {
+	candidates, err := s.findLinks(ctx)
+	if err != nil {
+		return nil, err
+	}
+	obstacles = map[string]bool{}
+	scrubber := scrub.New(s.scope, s.Grains.Catalog)
+	for _, key := range candidates {
+		if scrubber.Deletes(app.ActorKind, key) {
+			continue
 		}
-		return isFound || e.IsRecheck() && unsettled[e.Json]
-	}
-}
-
-func (s *survey) noteActor(key string) {
-	if len(s.actors) == maxFound && !s.actors[key] {
-		s.response.MoreActors = true
-		return
-	}
-	s.actors[key] = true
-}
-
-// actorType returns the type under which [survey.remember] journals the hash of an actor's grain key.
-func actorType(key string) string {
-	name, typ, _ := actorkind.SplitKey(key)
-	return app.ActorGrain(actorkind.Prefix(name, typ))
-}
-
-func actorHash(key string) uint64 { return app.KeyHash(app.ActorGrain(key)) }
-
-// recallActors notes the actors with a prefix that an earlier deletion has found.
-func (s *survey) recallActors(ctx context.Context, prefix string) error {
-	keys, err := s.listKeys(ctx, app.ActorKind, prefix, func(key string) bool { return s.remembered[actorHash(key)] })
-	for _, key := range keys {
-		s.noteActor(key)
-	}
-	return err
-}
-
-// reportActors lists the noted actors that exist.
-func (s *survey) reportActors(ctx context.Context) error {
-	for keys := range slices.Chunk(slices.Sorted(maps.Keys(s.actors)), maxListed) {
-		reads := make([]func() (*actors.Get, error), len(keys))
-		for i, key := range keys {
-			reads[i] = s.Grains.StartGet(ctx, app.ActorGrain(key))
+		get, err := s.Grains.StartGet(ctx, app.ActorGrain(key))()
+		var found scrub.Findings
+		if err == nil {
+			_, found, err = scrubber.State(grains.Ref{Kind: app.ActorKind, Key: key}, get.State)
 		}
-		for i, key := range keys {
-			get, err := reads[i]()
-			switch {
-			case err != nil && answer.Of(err).Reason != answer.LogicMissing: // a suspended grain cannot be read
-				return err
-			case err == nil && get.Seq == 0:
-			case len(s.response.Actors) == maxListed:
-				s.response.MoreActors = true
-				return nil
-			default:
-				left := &appv1.RemainingActor{}
-				_, left.Actor, left.Key = actorkind.SplitKey(key)
-				s.response.Actors = append(s.response.Actors, left)
+		if err != nil && answer.Of(err).Reason != answer.LogicMissing { // the redaction names a suspended one
+			return nil, err
+		}
+		if found.Keyed {
+			obstacles[app.ActorGrain(key)], obstacles[scrub.OutboxesOf(key)] = true, true
+			s.addObstacle("the actor " + strings.TrimPrefix(key, s.name+"/") + " has the key in its state; remove it with " +
+				"one of its methods, or delete the actor")
+		}
+	}
+	return obstacles, nil
+}
+
+// findLinks returns the grain keys of the actors whose records may have anything of the scope.
+func (s *survey) findLinks(ctx context.Context) ([]string, error) {
+	scrubber := scrub.New(s.scope, s.Grains.Catalog)
+	candidates, callees := map[string]bool{}, map[string][]string{}
+	for _, run := range s.searches(scrubber, app.ActorKind) {
+		err := s.eachRecord(ctx, run, func(whole []entry.Placed) error {
+			grain, sender := app.ActorGrain(string(whole[0].Key)), whole[0].Sender
+			candidates[string(whole[0].Key)] = true
+			found, err := scrubber.Probe(whole)
+			if found.Named {
+				s.scope.Actors = append(s.scope.Actors, grain)
+			} else if found.Changed && sender.Kind == app.ActorKind {
+				caller := app.ActorGrain(string(sender.Key))
+				callees[caller] = append(callees[caller], grain)
 			}
+			return err
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	for i := 0; i < len(s.scope.Actors); i++ {
+		caller := s.scope.Actors[i]
+		s.scope.Actors = append(s.scope.Actors, callees[caller]...)
+		delete(callees, caller)
+	}
+	return slices.Sorted(maps.Keys(candidates)), nil
+}
+
+// sweepActors redacts the actors, their waiting requests and their messages.
+func (s *survey) sweepActors(ctx context.Context) error {
+	obstacles, err := s.checkActors(ctx)
+	if err == nil {
+		err = s.saveScope(ctx) // the redactions remove what has linked them
+	}
+	if err != nil {
+		return err
+	}
+	scrubber := scrub.New(s.scope, s.Grains.Catalog)
+	for _, run := range s.searches(scrubber, app.OutboxKind, app.ActorKind, app.OutletKind) {
+		err := s.runSearch(ctx, run, func(page *search.Page) error {
+			if err := s.deleteOutboxes(ctx, scrubber, page); err != nil {
+				return err
+			}
+			return s.redactPage(ctx, scrubber, page, obstacles)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// deleteOutboxes drops the waiting requests of the deleted actors.
+func (s *survey) deleteOutboxes(ctx context.Context, scrubber *scrub.Scrubber, page *search.Page) error {
+	for whole := range page.Records() {
+		grain := grains.Ref{Kind: whole[0].Kind, Key: string(whole[0].Key)}
+		if grain.Kind != app.OutboxKind || !scrubber.Deletes(grain.Kind, grain.Key) {
+			continue
+		}
+		if _, err := s.Grains.DeleteGrain(ctx, grain); err != nil {
+			return err
 		}
 	}
 	return nil

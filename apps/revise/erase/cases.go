@@ -269,6 +269,9 @@ func (c *closer) flush(ctx context.Context) error {
 }
 
 func (c *closer) commitCloses(ctx context.Context) error {
+	if c.erasure != nil {
+		c.erasure.job.report(ctx, 0)
+	}
 	if err := c.eraseLabels(ctx); err != nil {
 		return err
 	}

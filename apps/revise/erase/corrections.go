@@ -61,7 +61,7 @@ func (f *forgetter) remnants(ctx context.Context) (map[uint64]*pb.Remnant, error
 			continue
 		}
 		stored := e.Read(f.app.App)
-		others := slices.DeleteFunc(stored.Deliveries(0), func(d *pb.Delivery) bool { return d.Key == f.owner })
+		others := slices.DeleteFunc(stored.Counted(), func(d *pb.Delivery) bool { return f.isErased(d.Key) })
 		others, err = deletions.Undeleted(ctx, f.grains, e.Arrived, others)
 		if err != nil {
 			return nil, err

@@ -12,7 +12,7 @@ import (
 // dependentsOf returns the keys of other entities that contain an owner's grain key. It lists them instead of reading
 // the owner's history, which may have expired, and is gone when a failed deletion is repeated.
 func (s *survey) dependentsOf(ctx context.Context, entity *plan.Entity, key string) (all []string, _ error) {
-	for _, d := range s.app.Dependents(s.app.State, entity, key, s.isPerson) {
+	for _, d := range s.app.Dependents(s.app.State, entity, key) {
 		if len(entity.Roles) < 2 && len(plan.GenerationsOf(s.app.State, d.Entity.GrainName())) == 1 {
 			s.cleared = appendNew(s.cleared, d.Entity.Name)
 		}
@@ -28,21 +28,24 @@ func (s *survey) dependentsOf(ctx context.Context, entity *plan.Entity, key stri
 	return all, nil
 }
 
-// findDependents returns the matching grain keys that store no events. It reports the events of the other matches,
-// because those also belong to the rest of their key.
+// findDependents returns the matching grain keys. Unless the key is a person's, one that stores events is an obstacle,
+// because those also belong to the rest of its key.
 func (s *survey) findDependents(ctx context.Context, d plan.KeyPattern) (keys []string, _ error) {
 	matches, err := s.listKeys(ctx, app.EntityKind, d.Prefix(), d.Matches)
 	if err != nil {
 		return nil, err
 	}
 	for _, key := range matches {
-		stores, err := s.noteEventsOf(ctx, key)
+		stores, err := s.storesEvents(ctx, key)
 		if err != nil {
 			return nil, err
 		}
-		if !stores {
-			keys = append(keys, key)
+		if stores && !s.isPerson {
+			s.addObstacle(app.EntityGrain(key) + " has the key in its name and stores events; if the key is a person, " +
+				"add --with-owners, and otherwise use granary grain delete")
+			continue
 		}
+		keys = append(keys, key)
 	}
 	return keys, nil
 }
@@ -64,14 +67,9 @@ func (s *survey) listKeys(ctx context.Context, kind, prefix string, matches func
 	return keys, nil
 }
 
-// noteEventsOf records a grain's events as remaining, and reports whether it has any.
-func (s *survey) noteEventsOf(ctx context.Context, key string) (stores bool, _ error) {
-	for event, err := range (eventlog.Join{}).Owned(ctx, s.Grains, key, 0) {
-		if err != nil {
-			return false, err
-		}
-		s.note(event.RecordID, event.Type, 0)
-		stores = true
+func (s *survey) storesEvents(ctx context.Context, key string) (bool, error) {
+	for _, err := range (eventlog.Join{}).Owned(ctx, s.Grains, key, 0) {
+		return err == nil, err
 	}
-	return stores, nil
+	return false, nil
 }

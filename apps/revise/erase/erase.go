@@ -1,4 +1,7 @@
 // Package erase deletes entities and apps with all copies of their events, on request or when they expire.
+//
+// The erasure of a key (docs/adr/0062) has three parts. A survey finds its grains and events, and derives the scope. The
+// job journals that scope and deletes the grains. A sweep then removes the scope from all that stays.
 package erase
 
 import (
@@ -35,23 +38,29 @@ type Service struct {
 // DeleteEntity is AppService.DeleteEntity.
 func (s *Service) DeleteEntity(ctx context.Context, req *appv1.DeleteEntityRequest,
 ) (*appv1.DeleteEntityResponse, error) {
-	found, err := s.survey(ctx, req)
-	if err == nil {
-		err = found.execute(ctx)
-	}
+	v, err := s.newSurvey(ctx, req)
 	if err != nil {
+		return nil, err
+	}
+	if err := v.erase(ctx, req); err != nil {
 		return nil, explainFailure(err)
 	}
-	return found.response, nil
+	return v.response, nil
 }
 
 // Preview returns what [Service.DeleteEntity] would, and deletes nothing.
 func (s *Service) Preview(ctx context.Context, req *appv1.DeleteEntityRequest) (*appv1.DeleteEntityResponse, error) {
-	found, err := s.survey(ctx, req)
+	v, err := s.newSurvey(ctx, req)
+	if err == nil {
+		err = v.run(ctx)
+	}
+	if err == nil {
+		_, err = v.checkActors(ctx)
+	}
 	if err != nil {
 		return nil, err
 	}
-	return found.response, nil
+	return v.response, nil
 }
 
 // DeleteGrain deletes the entity with a grain key and the copies of its events, so that no backfill or label restores
@@ -77,6 +86,8 @@ type erasure struct {
 	app string
 	// started has the grain keys that it has started to delete.
 	started map[string]bool
+	// job may be nil.
+	job *job
 }
 
 func (s *Service) newErasure(name string) *erasure {
@@ -97,6 +108,7 @@ func (e *erasure) deleteGrains(ctx context.Context, keys ...string) (*v1.DeleteG
 	}
 	var res *v1.DeleteGrainResponse
 	for i := 0; err == nil && i < len(keys); i++ {
+		e.job.report(ctx, float64(i)/float64(len(keys)))
 		res, err = e.deleteOwner(ctx, keys[i])
 		if err == nil { // the events that arrived meanwhile were deleted too
 			_, err = e.mark(ctx, keys[i], deletions[i].Seq)

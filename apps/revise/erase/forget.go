@@ -40,6 +40,8 @@ type forgetter struct {
 	app     *registry.App
 	owner   string
 	state   *pb.Entity
+	// stays is set if only some of the owner's events are erased. It then forgets them too, and its cursor does not move.
+	stays bool
 	// from is as in [pb.Retract].
 	from uint64
 	// quoting has the series that must forget, and filled those among them that wait for no backfill.
@@ -122,17 +124,21 @@ func (f *forgetter) quotesOf(record *actors.HistoryRecord) (quotes []quote, _ er
 	if event == nil || event.Mark != nil && event.Mark.Seq == 0 { // of the marks, only supplied values can be quoted
 		return nil, err
 	}
-	stored, after := event.Read(f.app.App), int64(0)
+	stored := event.Read(f.app.App)
+	deliveries := stored.Counted()
 	if event.IsRecheck() { // the first record covers all series but those of a late decision
-		stored.JustDecided, after = event.Judgment != nil, math.MaxInt64
+		stored.JustDecided = event.Judgment != nil
+		deliveries = stored.Deliveries(math.MaxInt64)
 	}
-	for _, d := range stored.Deliveries(after) {
-		if samples := plan.ValuesIn(d.Update, f.seriesOf(record, event)); samples != nil && d.Key != f.owner {
+	for _, d := range deliveries {
+		if samples := plan.ValuesIn(d.Update, f.seriesOf(record, event)); samples != nil && !f.isErased(d.Key) {
 			quotes = append(quotes, quote{d.Key, record.Time, samples})
 		}
 	}
 	return quotes, nil
 }
+
+func (f *forgetter) isErased(key string) bool { return key == f.owner && !f.stays }
 
 // hasRoom reports whether the next Retract can take some more quotes. It accepts a nil forgetter.
 func (f *forgetter) hasRoom(more []quote) bool {
@@ -155,6 +161,9 @@ func (f *forgetter) commit(ctx context.Context, next uint64) error {
 	deliveries, err := f.deliveries(ctx)
 	if err != nil {
 		return err
+	}
+	if f.stays {
+		next = f.from
 	}
 	retract := &pb.Retract{Born: f.state.Born, From: f.from, Next: next, Deliveries: deliveries}
 	event, err := f.grains.Event(app.EntityGrain(f.owner), retract)

@@ -91,7 +91,7 @@ func (s *survey) addEqualKey(ctx context.Context, equal string) (spared bool, er
 }
 
 // findOldOwners returns the grains of retired keys and entities that store an event which a key would own today, and
-// reports such events in other grains. It has to scan, because a new key does not tell the old one.
+// notes such events in other grains. It has to scan, because a new key does not tell the old one.
 func (s *survey) findOldOwners(ctx context.Context) ([]string, error) {
 	retired := retiredPrefixes(s.app)
 	moved, err := s.movedEvents(ctx, s.active(), len(retired) > 0)
@@ -106,7 +106,7 @@ func (s *survey) findOldOwners(ctx context.Context) ([]string, error) {
 		case slices.ContainsFunc(retired, isUnder):
 			owners[id.Owner] = true
 		default:
-			s.note(id, stored.Event.Name, 0)
+			s.note(id)
 		}
 	})
 	return slices.Sorted(maps.Keys(owners)), err
@@ -142,12 +142,13 @@ func (s *survey) movedEvents(ctx context.Context, entity *plan.Entity, hasRetire
 	return moved, nil
 }
 
-// addOldOwner adds a grain if a key would own all its events today. Otherwise it reports those of that key.
+// addOldOwner adds a grain if a key would own all its events today. Otherwise it notes those of that key.
 func (s *survey) addOldOwner(ctx context.Context, owner string) error {
-	own, shared := map[entities.RecordID]string{}, false
+	var own []entities.RecordID
+	shared := false
 	err := s.eachEvent(ctx, owner, func(id entities.RecordID, stored *plan.Stored) {
 		if stored.Event != nil && stored.Event.OwnerKey(stored.Row, 0) == s.key {
-			own[id] = stored.Event.Name
+			own = append(own, id)
 		} else {
 			shared = true
 		}
@@ -159,8 +160,8 @@ func (s *survey) addOldOwner(ctx context.Context, owner string) error {
 		s.addOwnGrain(owner)
 		return nil
 	}
-	for id, event := range own {
-		s.note(id, event, 0)
+	for _, id := range own {
+		s.note(id)
 	}
 	return nil
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/granary-dev/granary/grains/app/plan"
 )
 
-// Only a whole grain can be erased. A grain is exclusive if it stores events of the deleted key, and nobody else's.
+// A grain is exclusive if it stores events of a person, and nobody else's. It is then deleted with them.
 
 // entityOf returns the active entity of a grain key, or nil.
 func (s *survey) entityOf(key string) *plan.Entity {
@@ -20,9 +20,10 @@ func (s *survey) entityOf(key string) *plan.Entity {
 	return s.app.Active.Entity(name)
 }
 
+// ownsItsActivity reports whether a grain is like a cookie. The card that a decision is about is not.
 func (s *survey) ownsItsActivity(key string) bool {
 	entity := s.entityOf(key)
-	return entity != nil && s.app.Active.OwnsItsActivity(entity)
+	return entity != nil && s.app.Active.OwnsItsActivity(entity) && !s.app.Active.IsDecidedOn(entity)
 }
 
 func (s *survey) isItemGrain(key string) bool {
@@ -30,7 +31,7 @@ func (s *survey) isItemGrain(key string) bool {
 	return entity != nil && s.app.Active.IsItem(entity)
 }
 
-// classify finds the exclusive grains among those with remaining events.
+// classify finds the exclusive grains among those with found events.
 func (s *survey) classify(ctx context.Context) (err error) {
 	for _, key := range s.keptGrains() {
 		s.exclusive[key], err = s.isExclusive(ctx, key)
@@ -41,25 +42,16 @@ func (s *survey) classify(ctx context.Context) (err error) {
 	return nil
 }
 
-// isSomeoneElse reports whether the app's file shows that a grain is not a part of the deleted key. A card that has
-// paid at only one shop, or a user with only one address, does not belong to it.
-func (s *survey) isSomeoneElse(key string) bool {
-	_, name, _ := plan.SplitKey(key)
-	entity, v := s.app.Active.ByGrainName(name), s.app.Active
-	return entity != nil && (v.IsDecidedOn(entity) || v.IsItem(entity) || !s.mayBePerson())
-}
-
 func (s *survey) mayBePerson() bool { return s.entity.StaleMicros == 0 && !s.isItem() }
 
 // isExclusive reads a grain's history up to the first record that may be someone else's, which an expired one may be.
 // In a grain such as a cookie, the guest events, which have no key of the entity, belong to the only key that the
 // others have. Any other grain must have only found events.
 func (s *survey) isExclusive(ctx context.Context, key string) (bool, error) {
-	if s.isSomeoneElse(key) {
+	if s.isItemGrain(key) {
 		return false, nil
 	}
 	adoptsGuests, hasKey, next := s.ownsItsActivity(key), false, uint64(1)
-	isOther := func(named string) bool { return named != s.clientKey() }
 	// seenWithKey says for each party whether an event names it together with the deleted key.
 	seenWithKey := map[string]bool{}
 	for r, err := range s.records(ctx, key) {
@@ -75,14 +67,13 @@ func (s *survey) isExclusive(ctx context.Context, key string) (bool, error) {
 		if event == nil {
 			continue
 		}
-		keys := plan.ReadKeys(s.keyReaders[event.Type], event.Json)
-		_, isFound := s.found[key][r.Seq]
-		if slices.ContainsFunc(keys, isOther) || !isFound && !adoptsGuests {
+		if s.namesOthers(event) || !s.found[key][r.Seq] && !adoptsGuests {
 			return false, nil
 		}
-		hasKey = hasKey || len(keys) > 0
+		named := s.hasLostKey(event) || len(plan.ReadKeys(s.keyReaders[event.Type], event.Json)) > 0
+		hasKey = hasKey || named
 		for _, party := range s.app.Active.Parties(event.Type, event.Json) {
-			seenWithKey[party] = seenWithKey[party] || len(keys) > 0
+			seenWithKey[party] = seenWithKey[party] || named
 		}
 	}
 	hasStrangers := slices.Contains(slices.Collect(maps.Values(seenWithKey)), false)
@@ -92,15 +83,17 @@ func (s *survey) isExclusive(ctx context.Context, key string) (bool, error) {
 // isForeign reports whether a record may stem from an event that is not erased.
 func (s *survey) isForeign(r *actors.HistoryRecord, ownsItsActivity bool) bool {
 	switch sender := string(r.Sender.Key); r.Sender.Kind {
-	case "", app.CaseKind:
+	case "": // an update without a sender was the event of another erased person
+		return ownsItsActivity && r.Event == app.UpdateType
+	case app.CaseKind:
 		return false
-	case app.EntityKind:
-		return sender != string(r.Key) && !s.erased[sender]
+	case app.EntityKind: // a deleted sender has lost its key
+		return sender != "" && sender != string(r.Key) && !s.erased[sender]
 	}
 	return !ownsItsActivity // a backfill or a combiner does not name the event's owner
 }
 
-// addOwners adds the exclusive grains, until their remaining events lead to no further one.
+// addOwners adds the exclusive grains, until the events that name them lead to no further one.
 func (s *survey) addOwners(ctx context.Context) error {
 	for {
 		added := slices.DeleteFunc(s.keptGrains(), func(key string) bool { return !s.exclusive[key] })
@@ -130,7 +123,7 @@ func (s *survey) addOwner(ctx context.Context, key string) error {
 	s.erased[key] = true
 	s.owners = append(s.owners, key)
 	s.response.Owners = append(s.response.Owners, app.EntityGrain(key))
-	if !s.ownsItsActivity(key) {
+	if s.entityOf(key) == nil {
 		return nil
 	}
 	dependents, err := s.dependentsOf(ctx, s.entityOf(key), key)
@@ -147,14 +140,14 @@ func (s *survey) findOwnerKeys(ctx context.Context, owners []string) error {
 				keys = append(keys, owner[len(entity.Prefix):])
 			}
 		}
-		if len(keys) == 0 || !s.app.Active.OwnsItsActivity(entity) {
+		if len(keys) == 0 || !s.ownsItsActivity(entity.Prefix+keys[0]) {
 			continue
 		}
 		for event, err := range s.searchKeys(ctx, entity, s.references.Keys(entity.GrainName()), keys...) {
 			if err != nil {
 				return err
 			}
-			s.noteIndirect(event)
+			s.note(event.RecordID)
 		}
 	}
 	return nil
@@ -163,6 +156,9 @@ func (s *survey) findOwnerKeys(ctx context.Context, owners []string) error {
 // confirmOwners fails if a grain has got someone else's event during the survey.
 func (s *survey) confirmOwners(ctx context.Context) error {
 	for _, key := range s.owners {
+		if !s.exclusive[key] {
+			continue
+		}
 		exclusive, err := s.isExclusive(ctx, key)
 		if err != nil {
 			return err

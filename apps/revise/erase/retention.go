@@ -193,6 +193,9 @@ func (c Cleaner) Workers(ctx context.Context) (map[string]func(context.Context) 
 			workers["TTL of "+l.Name] = func(ctx context.Context) error { return c.ExpireSoon(ctx, l.Name) }
 		}
 	}
+	if err == nil && len(index) > 0 {
+		err = c.addInterrupted(ctx, workers)
+	}
 	return workers, err
 }
 

@@ -6,7 +6,10 @@ import (
 	"iter"
 	"maps"
 	"slices"
+	"strings"
 
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/apps/revise/erase/scrub"
 	"github.com/granary-dev/granary/apps/stored/eventlog"
 	"github.com/granary-dev/granary/cluster/history/columns"
 	"github.com/granary-dev/granary/cluster/history/scan"
@@ -14,12 +17,11 @@ import (
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/grains/app/spec"
 	"github.com/granary-dev/granary/grains/app/wire"
+	"github.com/granary-dev/granary/internal/entry"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 	scanv1 "github.com/granary-dev/granary/proto/granary/scan/v1"
 )
-
-// maxFound events end the search for a key that very many have, such as a shop's.
-const maxFound = 100_000
 
 // search yields the journaled events outside the erased grains, including retracted, rejected and dead-lettered ones.
 // It takes the references of each wanted type. An event may have only the JSON that they read, and shares its page's
@@ -27,7 +29,7 @@ const maxFound = 100_000
 func (s *survey) search(ctx context.Context, types map[string][]*plan.Reference, equalities []*scanv1.Equality,
 ) iter.Seq2[*eventlog.Event, error] {
 	req := eventlog.Request(s.name, app.EventType)
-	req.Project, req.Fields = true, []int32{wire.EventType, wire.EventJSON, wire.EventMark}
+	req.Project, req.Fields = true, []int32{wire.EventType, wire.EventJSON, wire.EventMark, wire.EventRedacted}
 	req.ValueFields = []int32{wire.RoutingApplied}
 	req.Columns = &scanv1.Columns{Equalities: equalities}
 	for _, name := range slices.Sorted(maps.Keys(types)) {
@@ -45,6 +47,7 @@ func (s *survey) search(ctx context.Context, types map[string][]*plan.Reference,
 				yield(nil, err)
 				return
 			}
+			s.job.report(ctx, 0)
 			for _, row := range page.Rows {
 				event := eventlog.Journaled(row)
 				if event != nil && !s.erased[event.Owner] && !yield(event, nil) {
@@ -118,23 +121,51 @@ func keyFilter(entity *plan.Entity, types map[string][]*plan.Reference, keys []s
 	return []*scanv1.Equality{e}
 }
 
-// findKey notes the events of other grains that have the key.
+// findKey finds the events of other grains that have the key. Those of a person are erased whole, unless they also have
+// another key of the entity, as a transfer does.
 func (s *survey) findKey(ctx context.Context) error {
-	isItem, count, earlier := s.isItem(), 0, len(s.found)
 	for event, err := range s.searchKeys(ctx, s.entity, s.keyReaders, s.clientKey()) {
 		if err != nil {
 			return err
 		}
-		if count == maxFound || len(s.found)-earlier > maxListed {
-			s.response.Truncated = true
-			break
-		}
-		count++
-		if isItem {
-			s.response.Mentions++
-		} else {
-			s.note(event.RecordID, event.Type, 0)
+		s.addRulesOf(event, s.keyReaders[event.Type], s.clientKey())
+		switch {
+		case s.isPerson && !s.namesOthers(event):
+			s.note(event.RecordID)
+		case !s.found[event.Owner][event.Seq]:
+			s.response.Redacted[strings.Clone(event.Type)]++
 		}
 	}
-	return nil
+	return s.findRedacted(ctx)
+}
+
+// namesOthers reports whether an event has another key of the entity, or has lost one.
+func (s *survey) namesOthers(event *eventlog.Event) bool {
+	isOther := func(key string) bool { return key != s.clientKey() }
+	wasOther := func(k *pb.ErasedKey) bool { return k.Entity == s.scope.Erased.Entity && k.Hash != s.scope.Erased.Hash }
+	return slices.ContainsFunc(plan.ReadKeys(s.keyReaders[event.Type], event.Json), isOther) ||
+		slices.ContainsFunc(event.Redacted.GetKeys(), wasOther)
+}
+
+// hasLostKey reports whether an earlier deletion has removed the key from an event.
+func (s *survey) hasLostKey(event *eventlog.Event) bool {
+	return slices.ContainsFunc(event.Redacted.GetKeys(), func(k *pb.ErasedKey) bool { return k.Hash == s.scope.Erased.Hash })
+}
+
+// findRedacted notes the events from which an earlier deletion has removed a person's key.
+func (s *survey) findRedacted(ctx context.Context) error {
+	deleted := &pb.Deleted{}
+	err := s.Grains.Get(ctx, app.DeletionRef(s.key).String(), deleted)
+	if err != nil || !s.isPerson || deleted.Time == 0 {
+		return err
+	}
+	lost := s.newSearch(app.EntityKind)
+	lost.Needles = [][]byte{scrub.LostNeedle(s.scope.Erased.Hash)}
+	return s.eachRecord(ctx, lost, func(whole []entry.Placed) error {
+		event := eventlog.JournaledRecord(&actors.HistoryRecord{Index: whole[0].Index, Record: whole[0].Record})
+		if event != nil && s.hasLostKey(event) && !s.namesOthers(event) {
+			s.note(event.RecordID)
+		}
+		return nil
+	})
 }

@@ -6,12 +6,11 @@ import (
 	"slices"
 
 	"github.com/granary-dev/granary/apps/registry"
-	"github.com/granary-dev/granary/apps/stored/eventlog"
 	"github.com/granary-dev/granary/grains/app/kinds/casekind"
 	"github.com/granary-dev/granary/grains/app/plan"
 )
 
-// findLabels notes the events that label those of some erased grains, but are stored with another entity or in a shared
+// findLabels notes the events that label those that are erased in some grains, but are stored with another entity or in a shared
 // grain. It has to scan, because a case does not know the retracted ones. An event of another key of the same entity
 // belongs to that key.
 func (s *survey) findLabels(ctx context.Context, owners []string) error {
@@ -34,37 +33,6 @@ func (s *survey) findLabels(ctx context.Context, owners []string) error {
 	if err != nil {
 		return err
 	}
-	return s.searchLabels(ctx, types, cases, s.noteIndirect)
-}
-
-// findKeptLabels notes the labels of a person's remaining events, such as the refund of an order on a shared computer.
-// They are not remembered, because those events lead to them again.
-func (s *survey) findKeptLabels(ctx context.Context) error {
-	if !s.isPerson {
-		return nil
-	}
-	cases := map[string]bool{}
-	for _, owner := range slices.DeleteFunc(s.keptGrains(), s.isItemGrain) {
-		keys, err := s.casesOf(ctx, owner)
-		if err != nil {
-			return err
-		}
-		for _, key := range keys {
-			cases[key] = true
-		}
-	}
-	if len(cases) == 0 {
-		return nil
-	}
-	return s.searchLabels(ctx, s.references.Labels(), cases, func(e *eventlog.Event) {
-		s.note(e.RecordID, e.Type, s.found[e.Owner][e.Seq].hash)
-	})
-}
-
-// searchLabels visits the events of some types that label any of some cases.
-func (s *survey) searchLabels(ctx context.Context, types map[string][]*plan.Reference, cases map[string]bool,
-	visit func(*eventlog.Event),
-) error {
 	for event, err := range s.search(ctx, types, nil) {
 		if err != nil {
 			return err
@@ -72,7 +40,7 @@ func (s *survey) searchLabels(ctx context.Context, types map[string][]*plan.Refe
 		labelsCase := func(r *plan.Reference) bool { return cases[plan.CaseKey(s.name, r.Labelled, r.Read(event.Json))] }
 		_, entity, _ := plan.SplitKey(event.Owner)
 		if entity != s.entity.GrainName() && slices.ContainsFunc(types[event.Type], labelsCase) {
-			visit(event)
+			s.note(event.RecordID)
 		}
 	}
 	return nil
@@ -107,7 +75,7 @@ func (s *survey) casesOf(ctx context.Context, owner string) (all []string, _ err
 		if err != nil {
 			return nil, err
 		}
-		if _, isFound := s.found[owner][r.Seq]; !isFound && !s.erased[owner] {
+		if !s.found[owner][r.Seq] && !s.erased[owner] {
 			continue
 		}
 		keys, err := casekind.CasesOf(s.app.App, &r.Record)

@@ -4,14 +4,14 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"math"
+	"maps"
 	"slices"
 
 	"google.golang.org/grpc/codes"
 
 	"github.com/granary-dev/granary/apps/registry"
+	"github.com/granary-dev/granary/apps/stored/entities"
 	"github.com/granary-dev/granary/cluster/routing/answer"
-	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/app"
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/grains/app/spec"
@@ -20,8 +20,8 @@ import (
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
-// survey is what the deletion of a key erases and leaves. It is complete before anything is deleted, because only the
-// key's history leads to some of the remaining events.
+// survey is what the deletion of a key erases. It is complete before anything is deleted, because only the key's history
+// leads to some of it.
 type survey struct {
 	*Service
 	name   string
@@ -37,8 +37,8 @@ type survey struct {
 	// keyReaders find the entity's keys, by the type of event.
 	keyReaders map[string][]*plan.Reference
 
-	// These grain keys are deleted. own has the key, followed by its old and dependent keys. owners has the exclusive
-	// grains, and ownerDependents the keys that contain theirs. unmarked has equal keys that may be someone else's.
+	// These grain keys are deleted. own has the key, followed by its old and dependent keys. owners has a person's other
+	// keys, and ownerDependents the keys that contain those. unmarked has equal keys that may be someone else's.
 	own, owners, ownerDependents, unmarked []string
 	// erased has the grains whose events are deleted, including the label stores.
 	erased      map[string]bool
@@ -46,51 +46,53 @@ type survey struct {
 	// cleared names the entities in which only dependent keys have counted those events.
 	cleared []string
 
-	// found has the events that were outside those grains when they were found, by owner and seq.
-	found map[string]map[uint64]foundEvent
+	// found has the events that are erased whole, and were outside those grains when they were found, by owner and seq.
+	found map[string]map[uint64]bool
 	// exclusive has the keys of found that store nobody else's events.
 	exclusive map[string]bool
-	// remembered has the hashes that earlier deletions of the key have journaled.
-	remembered map[uint64]bool
-	// kept describes the keys of found that are not erased.
-	kept map[string]contents
-	// named has other grain keys of the key's events, and personal those that nobody else is known to have used.
-	named    map[string]bool
-	personal []string
-	// actors has the grain keys of the actors that have had the key's events.
-	actors map[string]bool
+	// named has the grain keys that the erased events name, and parties those among them that may be personal.
+	named, parties map[string]bool
+	// values has the texts of the erased events.
+	values map[string]bool
 
+	scope    *pb.Scope
 	response *appv1.DeleteEntityResponse
+	// job is nil in a preview.
+	job *job
 }
 
-// survey checks a request, and deletes nothing.
-func (s *Service) survey(ctx context.Context, req *appv1.DeleteEntityRequest) (*survey, error) {
+// newSurvey checks a request.
+func (s *Service) newSurvey(ctx context.Context, req *appv1.DeleteEntityRequest) (*survey, error) {
 	a, err := s.Apps.LoadFresh(ctx, req.App)
 	if err != nil {
 		return nil, err
 	}
 	v := &survey{Service: s, name: req.App, app: a, erased: map[string]bool{}, exclusive: map[string]bool{},
-		found: map[string]map[uint64]foundEvent{}, remembered: map[uint64]bool{},
-		kept: map[string]contents{}, named: map[string]bool{}, actors: map[string]bool{},
-		response: &appv1.DeleteEntityResponse{Searched: true}}
+		found: map[string]map[uint64]bool{}, named: map[string]bool{}, parties: map[string]bool{}, values: map[string]bool{},
+		response: &appv1.DeleteEntityResponse{Erased: map[string]uint32{}, Redacted: map[string]uint32{}}}
 	err = v.resolveKey(req)
 	if err != nil {
 		return nil, err
 	}
 	v.isPerson = req.WithOwners && v.mayBePerson()
-	steps := []func(context.Context) error{v.prepare, v.addOwn, v.recall, v.findOwn, v.classify}
-	if req.WithOwners {
-		steps = append(steps, v.addOwners, v.findKeptLabels)
+	v.scope = &pb.Scope{App: v.name, Key: v.clientKey(), Item: v.isItem(), PairedSeries: a.PairedSeries(),
+		Erased: &pb.ErasedKey{Entity: v.entity.GrainName(), Hash: app.KeyHash(v.key)}}
+	return v, nil
+}
+
+// run deletes nothing.
+func (s *survey) run(ctx context.Context) error {
+	steps := []func(context.Context) error{s.prepare, s.addOwn, s.findOwn}
+	if s.isPerson {
+		steps = append(steps, s.classify, s.addOwners, s.findKeptLabels)
 	}
-	steps = append(steps, v.countErased, v.inspectKept, v.findKeptDependents, v.findPersonalKeys)
-	for _, step := range append(steps, v.reportActors, v.checkExistence, v.findTraces) {
-		err := step(ctx)
-		if err != nil {
-			return nil, err
+	steps = append(steps, s.readErased, s.findPersonalKeys, s.findOwnActors, s.findTexts, s.checkExistence, s.report)
+	for _, step := range steps {
+		if err := step(ctx); err != nil {
+			return err
 		}
 	}
-	v.reportRemaining()
-	return v, nil
+	return nil
 }
 
 func (s *survey) resolveKey(req *appv1.DeleteEntityRequest) (err error) {
@@ -142,6 +144,8 @@ func (s *survey) prepare(ctx context.Context) (err error) {
 		return err
 	}
 	s.keyReaders = ofKey.Keys(s.entity.GrainName())
+	s.addRules(s.entity, s.keyReaders, s.clientKey())
+	s.nameKey()
 	return s.drain(ctx, s.name, nil)
 }
 
@@ -190,37 +194,23 @@ func (s *survey) checkExistence(ctx context.Context) error {
 	return nil
 }
 
-// execute deletes a grain only after those that a repeated survey could not find without it.
-func (s *survey) execute(ctx context.Context) error {
-	err := s.remember(ctx)
-	if err != nil {
-		return err
+// findKeptLabels finds the labels of a person's events in grains that stay, such as the refund of an order on a shared
+// computer.
+func (s *survey) findKeptLabels(ctx context.Context) error { return s.findLabels(ctx, s.keptGrains()) }
+
+func (s *survey) note(id entities.RecordID) {
+	if s.found[id.Owner] == nil {
+		s.found[id.Owner] = map[uint64]bool{}
 	}
-	err = s.confirmOwners(ctx)
-	if err != nil {
-		return err
-	}
-	e := s.newErasure(s.name)
-	_, err = e.deleteGrains(ctx, slices.Concat(s.ownerDependents, s.owners, s.own)...)
-	if err != nil {
-		return err
-	}
-	for _, key := range s.unmarked {
-		_, err := s.Grains.DeleteGrain(ctx, grains.Ref{Kind: app.EntityKind, Key: key})
-		if err != nil {
-			return err
-		}
-	}
-	return s.markPerson(ctx)
+	s.found[id.Owner][id.Seq] = true
 }
 
-// markPerson lets synced copies remove the expired events that name a person, whoever owned them.
-func (s *survey) markPerson(ctx context.Context) error {
-	if !s.isPerson {
-		return nil
-	}
-	const finished = math.MaxUint64 // a marker without a seq would start a deletion
-	marker := &pb.Deletion{Hash: app.KeyHash(app.PersonKey(s.key)), Seq: finished}
-	_, err := s.Grains.CommitToAll(ctx, marker, app.DeletionsKind+"/"+s.name)
-	return err
+// erases reports whether an event is erased whole.
+func (s *survey) erases(id entities.RecordID) bool {
+	return s.erased[id.Owner] || s.found[id.Owner][id.Seq]
+}
+
+// keptGrains returns the keys of the grains that stay and have found events, in order.
+func (s *survey) keptGrains() []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(s.found)), func(key string) bool { return s.erased[key] })
 }

@@ -318,7 +318,7 @@ func (r *retractor) message(ctx context.Context, e *ownedEvent) (*pb.RetractEven
 		}
 	}
 	// Even the owner gets its removals in an update, which brings its layout up to date.
-	m.Deliveries, err = r.deleted.Undeleted(ctx, r.Grains, e.Arrived, stored.Deliveries(0))
+	m.Deliveries, err = r.deleted.Undeleted(ctx, r.Grains, e.Arrived, stored.Counted())
 	for _, d := range m.Deliveries {
 		d.Update = &pb.Update{Samples: aggregate.Removals(d.Update), OnlyExisting: true, Backfill: true,
 			BornBefore: eval.NextLife(e.Arrived, r.app.TTL(d.Key))}

@@ -163,7 +163,8 @@ func (e *Event) continues(open *Event) bool {
 	if e.recheck.Id != open.CaseID {
 		return false
 	}
-	return open.Undecided || int(e.recheck.Attempts) == len(open.Rechecks) && proto.Equal(e.Event, open.Event)
+	equal := proto.Equal(e.Event, open.Event) || open.Redacted != nil && e.Type == open.Type && e.Json == open.Json
+	return open.Undecided || int(e.recheck.Attempts) == len(open.Rechecks) && equal
 }
 
 func (j *joiner) flush() error {

@@ -60,6 +60,7 @@ func (s *Service) Methods() []api.Method {
 		api.Unary(appv1.AppService_DeleteEntity_FullMethodName, "DeleteEntity", s.deleteEntity).
 			Needs(adminApp).HoldsShutdown().AlsoAt(deleteRoute),
 		api.Unary(appv1.AppService_PreviewDeletion_FullMethodName, "PreviewDeletion", s.previewDeletion).Needs(adminApp),
+		api.Unary(appv1.AppService_ListErasures_FullMethodName, "ListErasures", s.listErasures).Needs(adminApp),
 		api.Unary(appv1.AppService_GetFeatures_FullMethodName, "GetFeatures", s.getFeatures).
 			Needs(readApp).LatencySensitive().AlsoAt(featureRoutes...),
 		api.Unary(appv1.AppService_PreviewEvent_FullMethodName, "PreviewEvent", s.previewEvent).

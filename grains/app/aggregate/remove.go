@@ -31,9 +31,9 @@ const (
 // maxCancellation is the factor by which a subtraction may shrink a floating-point sum, and leave ten good digits.
 const maxCancellation = 1e5
 
-// Removal returns the sample that removes s. Only a visit needs its text for that.
+// Removal returns the sample that removes s. Only a visit and an erased sample need their texts for that.
 func (s Sample) Removal() Sample {
-	if s.Kind != Visit {
+	if s.Kind != Visit && !s.isForgotten() {
 		s.Text = ""
 	}
 	s.Kind |= removal
@@ -81,7 +81,7 @@ func (s series) removeKept(sample Sample) (found bool) {
 	for i := after(s.Times, sample.Time) - 1; i >= 0 && s.Times[i] == sample.Time; i-- {
 		kept := sampleAt(s.Series, i)
 		isAdjustment := (s.shape.GetAdjusted() || s.shape.GetLabels()) && kept.Text != ""
-		if kept.Value == sample.Value && !kept.isForgotten() && !isAdjustment {
+		if kept.Value == sample.Value && kept.isForgotten() == sample.isForgotten() && !isAdjustment {
 			s.remove(i)
 			return true
 		}

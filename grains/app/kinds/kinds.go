@@ -13,6 +13,7 @@ import (
 	"github.com/granary-dev/granary/grains/app/kinds/casekind"
 	"github.com/granary-dev/granary/grains/app/kinds/deletionkind"
 	"github.com/granary-dev/granary/grains/app/kinds/entitykind"
+	"github.com/granary-dev/granary/grains/app/kinds/erasurekind"
 	"github.com/granary-dev/granary/grains/app/kinds/faultkind"
 	"github.com/granary-dev/granary/grains/app/kinds/listkind"
 	"github.com/granary-dev/granary/grains/app/kinds/orderkind"
@@ -31,6 +32,7 @@ func All() []*grains.Definition {
 		entitykind.Kind.MustDefine(), entitykind.Combiner.MustDefine(),
 		backfillkind.Kind.MustDefine(),
 		deletionkind.Kind.MustDefine(),
+		erasurekind.Kind.MustDefine(), erasurekind.List.MustDefine(),
 		casekind.Kind.MustDefine(),
 		trainerkind.Kind.MustDefine(), trainerkind.Models.MustDefine(),
 		listkind.Kind.MustDefine(), listkind.Part.MustDefine(),
@@ -46,7 +48,7 @@ func All() []*grains.Definition {
 // Owned returns the kinds whose grains have the keys APP or APP/..., and are deleted with their app.
 var Owned = sync.OnceValue(func() (names []string) {
 	for _, k := range All() {
-		if k.Name != app.RegistryKind && k.Name != app.IndexKind {
+		if !outlastsApps(k.Name) {
 			names = append(names, k.Name)
 		}
 	}
@@ -55,6 +57,9 @@ var Owned = sync.OnceValue(func() (names []string) {
 
 // Hidden reports whether a kind is one of [All] that clients reach only through the app service.
 func Hidden(kind string) bool {
-	return kind == app.RegistryKind || kind == app.IndexKind ||
-		!app.HoldsUserData(kind) && slices.Contains(Owned(), kind)
+	return outlastsApps(kind) || !app.HoldsUserData(kind) && slices.Contains(Owned(), kind)
+}
+
+func outlastsApps(kind string) bool {
+	return kind == app.RegistryKind || kind == app.IndexKind || kind == app.ErasuresKind
 }

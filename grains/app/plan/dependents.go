@@ -38,17 +38,11 @@ func (p KeyPattern) equal(other KeyPattern) bool {
 }
 
 // Dependents returns other entities' keys that contain a valid grain key, such as [customer, currency] for a customer.
-// Unless the key is known to be a person's, only the first owner of an event has any: the key of a shop or a device
-// stays in its customers' events anyway.
-func (a *App) Dependents(state *pb.App, entity *Entity, grainKey string, isPerson bool) (all []KeyPattern) {
+func (a *App) Dependents(state *pb.App, entity *Entity, grainKey string) (all []KeyPattern) {
 	values, _ := entity.KeyValues(grainKey[len(entity.Prefix):])
 	retired := a.retiredBesides(state, entity)
 	for _, e := range slices.Concat(a.Active.Events, a.Newest().Events) {
-		subjects := e.owners[:min(1, len(e.owners))]
-		if isPerson {
-			subjects = e.Targets
-		}
-		for _, subject := range subjects {
+		for _, subject := range e.Targets {
 			if subject.Prefix != entity.Prefix {
 				continue
 			}

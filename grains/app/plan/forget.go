@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/granary-dev/granary/grains/app/aggregate"
@@ -37,28 +38,34 @@ func ValuesIn(u *pb.Update, series []uint32) []byte {
 	return b.Update.GetSamples()
 }
 
-// CopiedBy returns each ENTITY.FEATURE that may copy values of an entity's events into the decisions of other owners.
-func (v *Version) CopiedBy(owner *Entity) (features []string) {
-	erasedWithOwner := func(e *Event) bool {
-		labelled := v.Event(e.ownership.GetOf())
-		return e.MayBeOwnedBy(owner) || labelled != nil && labelled.MayBeOwnedBy(owner)
+// Unrelated returns the series and the columns of both versions that have the values of other fields than some. Those
+// of computed fields and derived values may have any.
+func (a *App) Unrelated(fields []string) (series, columns []uint32) {
+	isOther := func(f *appv1.Feature) bool {
+		return f.Field != nil && f.Field.Value == "" && !f.Decided && !slices.Contains(fields, cmp.Or(f.Member, f.Field.Name))
 	}
-	for _, e := range v.Events {
-		if e.Decider == nil && e.Ranker == nil && e.ShownBy == "" {
-			continue
-		}
+	for _, e := range slices.Concat(a.Active.Events, a.Newest().Events) {
 		for _, t := range e.Targets {
-			if t.Entity == owner && len(e.owners) > 0 && e.owners[0] == t {
-				continue
-			}
 			for i, f := range t.Features {
-				name := t.Name + "." + f.Name
-				copies := quotes(t.Queries[i]) && !t.Queries[i].Labels && (t.Entity == owner || erasedWithOwner(v.Event(f.Event)))
-				if copies && !slices.Contains(features, name) {
-					features = append(features, name)
+				if isOther(f) {
+					series, columns = append(series, t.Queries[i].Series), append(columns, e.Columns[t.FirstColumn+i].ID)
 				}
 			}
 		}
 	}
-	return features
+	slices.Sort(series)
+	slices.Sort(columns)
+	return slices.Compact(series), slices.Compact(columns)
+}
+
+// PairedSeries returns the series of together in both versions.
+func (a *App) PairedSeries() (series []uint32) {
+	for _, v := range []*Version{a.Active, a.Newest()} {
+		for _, s := range v.Series {
+			if FeatureOf(v.Spec, s).GetAggregate() == appv1.Aggregate_AGGREGATE_TOGETHER {
+				series = append(series, s.Shape.Id)
+			}
+		}
+	}
+	return series
 }

@@ -231,3 +231,38 @@ func ExampleReader(columns []uint32) func(features []byte) []float32 {
 		return inputs
 	}
 }
+
+// EraseValues returns journaled values without the texts that a function selects by their column's id. A list loses
+// such an element, and any other value becomes null.
+func EraseValues(data []byte, erases func(column uint32, text string) bool) (edited []byte) {
+	for len(data) > 0 {
+		head := data[:5]
+		var value any
+		value, data = ConsumeValue(data[5:])
+		value = eraseValue(value, func(text string) bool { return erases(binary.LittleEndian.Uint32(head), text) })
+		edited = AppendValue(append(edited, head...), value)
+	}
+	return edited
+}
+
+func eraseValue(value any, erases func(string) bool) any {
+	switch v := value.(type) {
+	case string:
+		if erases(v) {
+			return nil
+		}
+	case []any:
+		var kept []any
+		for _, element := range v {
+			if edited := eraseValue(element, erases); edited != nil || element == nil {
+				kept = append(kept, edited)
+			}
+		}
+		return kept
+	case map[string]any:
+		for name, member := range v {
+			v[name] = eraseValue(member, erases)
+		}
+	}
+	return value
+}

@@ -33,6 +33,9 @@ func (r *Reference) Read(json string) string {
 // Paths returns all that Read uses.
 func (r *Reference) Paths() [][]string { return r.reader.PathsOf(r.key.KeyFields) }
 
+// Fields returns the definitions of the key's parts.
+func (r *Reference) Fields() []*appv1.Field { return r.key.Key }
+
 // FirstField returns the definition of the key's first part.
 func (r *Reference) FirstField() *appv1.Field { return r.reader.Fields[r.key.KeyFields[0]] }
 
@@ -52,18 +55,13 @@ func (r *Reference) readsOwnID() bool {
 // References has those of several versions, newest first. The zero value has none.
 type References struct {
 	// Events are the types of events that the versions store.
-	Events   []string
-	all      []*Reference
-	counters []counter
+	Events []string
+	all    []*Reference
 }
-
-// counter says that the entity with a [GrainName] has had a feature of a type of event.
-type counter struct{ entity, event string }
 
 // With returns a copy that also covers a newer version.
 func (rs References) With(s *appv1.Spec) (_ References, failed error) {
-	next := References{slices.Clone(rs.Events), slices.Clone(rs.all), slices.Clone(rs.counters)}
-	next.addCounters(s)
+	next := References{slices.Clone(rs.Events), slices.Clone(rs.all)}
 	add := func(r *Reference, key ...*appv1.Field) { failed = cmp.Or(failed, next.add(s, r, key)) }
 	for _, event := range s.Events {
 		if event.ShownBy != "" {
@@ -93,28 +91,6 @@ func (rs References) With(s *appv1.Spec) (_ References, failed error) {
 	return next, failed
 }
 
-func (rs *References) addCounters(s *appv1.Spec) {
-	for _, e := range s.Entities {
-		for _, f := range e.Features {
-			c := counter{GrainName(e), f.Event}
-			if !slices.Contains(rs.counters, c) {
-				rs.counters = append(rs.counters, c)
-			}
-		}
-	}
-}
-
-// Counting returns the other entities that have had a feature of an event with an entity's key, all by [GrainName].
-func (rs References) Counting(entity string) (others []string) {
-	for _, c := range rs.counters {
-		hasKey := func(r *Reference) bool { return r.Entity == entity && r.Event == c.event }
-		if c.entity != entity && slices.ContainsFunc(rs.all, hasKey) && !slices.Contains(others, c.entity) {
-			others = append(others, c.entity)
-		}
-	}
-	return others
-}
-
 // add compiles a reference, and puts it first.
 func (rs *References) add(s *appv1.Spec, r *Reference, key []*appv1.Field) error {
 	event := spec.Find(s.Events, r.Event)
@@ -135,6 +111,16 @@ func (rs *References) add(s *appv1.Spec, r *Reference, key []*appv1.Field) error
 	})
 	rs.all = slices.Insert(rs.all, 0, r)
 	return nil
+}
+
+// IsOtherKey reports whether a type of event reads a key from a path, and does not need all of some paths for it.
+func (rs References) IsOtherKey(event string, path []string, all [][]string) bool {
+	return slices.ContainsFunc(rs.all, func(r *Reference) bool {
+		uses := func(path []string) bool {
+			return slices.ContainsFunc(r.Paths(), func(used []string) bool { return slices.Equal(used, path) })
+		}
+		return r.Event == event && uses(path) && slices.ContainsFunc(all, func(p []string) bool { return !uses(p) })
+	})
 }
 
 // Labels returns the references to labelled events, by the type of the labelling event.

@@ -99,6 +99,14 @@ func (s *Stored) readings(after int64) iter.Seq[reading] {
 // Deliveries returns what each entity takes from the event, for the series that were added after an apply time.
 func (s *Stored) Deliveries(after int64) []*pb.Delivery { return s.DeliveriesInto(&Buffers{}, after) }
 
+// Counted returns what each entity has taken from the event, even through a key that it has lost since.
+func (s *Stored) Counted() (all []*pb.Delivery) {
+	for _, d := range s.event.Redacted.GetCounted() {
+		all = append(all, &pb.Delivery{Key: d.Key, Update: d.Update})
+	}
+	return append(all, s.Deliveries(s.event.Redacted.GetApplied())...)
+}
+
 // DeliveriesInto is [Stored.Deliveries] with a result that is valid until the next call with the same buffers.
 func (s *Stored) DeliveriesInto(b *Buffers, after int64) []*pb.Delivery {
 	b.used, b.deliveries = 0, b.deliveries[:0]

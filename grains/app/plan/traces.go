@@ -59,27 +59,17 @@ func (t *Target) extends(other *Target) bool {
 	return len(t.KeyFields) > len(other.KeyFields) && !slices.ContainsFunc(other.KeyFields, lacks)
 }
 
-// Recipients returns the entities and timers whose other keys get records from the events that name an entity.
-func (v *Version) Recipients(entity *Entity) (entities, timers []string) {
+// ActorsKeyedBy returns the types of actors that take their key from the field that is an entity's key.
+func (v *Version) ActorsKeyedBy(entity *Entity) (actors []string) {
 	for _, e := range v.Events {
-		if !e.names(entity) {
-			continue
-		}
-		isOther := func(t *Target) bool { return t.Entity != entity || len(entity.Roles) > 1 }
-		for _, t := range e.Targets {
-			if isOther(t) && len(t.sources) > 0 {
-				entities = append(entities, t.Name)
+		for _, l := range e.Listeners {
+			isKey := func(t *Target) bool {
+				return t.Prefix == entity.Prefix && len(t.KeyFields) == 1 && e.Fields[t.KeyFields[0]].Name == l.KeyField
 			}
-		}
-		for _, s := range e.lines {
-			entities = append(entities, s.Entity)
-		}
-		for _, t := range e.triggers {
-			if t.starts && isOther(t.per) && e.MayBeOwnedBy(entity) {
-				timers = append(timers, t.event.Name)
+			if slices.ContainsFunc(e.Targets, isKey) && !slices.Contains(actors, l.Actor) {
+				actors = append(actors, l.Actor)
 			}
 		}
 	}
-	slices.Sort(entities)
-	return slices.Compact(entities), timers
+	return actors
 }

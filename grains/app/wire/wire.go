@@ -21,6 +21,7 @@ const (
 	EventMark          = 4
 	EventRanked        = 6
 	EventTime          = 11
+	EventRedacted      = 30
 	RecheckEvent       = 1
 	RecheckArrived     = 3
 	RoutingApplied     = 1

@@ -62,6 +62,17 @@ func deliveries(data []byte) iter.Seq[delivery] {
 	}
 }
 
+// EditDeliveries returns those of a [pb.Routing] with the samples that a function gives them, if it keeps them.
+func EditDeliveries(data []byte, edit func(key string, samples []byte) (_ []byte, keep bool)) (edited []byte) {
+	for d := range deliveries(data) {
+		var keep bool
+		if d.samples, keep = edit(string(d.key), d.samples); keep {
+			edited = d.append(edited)
+		}
+	}
+	return edited
+}
+
 var updates = sync.Pool{New: func() any { return &pb.Update{} }}
 
 // newUpdate returns an empty update, which the caller puts back into updates.

@@ -2107,7 +2107,7 @@ type DeleteEntityRequest struct {
 	Entity string `protobuf:"bytes,2,opt,name=entity,proto3" json:"entity,omitempty"`
 	// The key, as in GetFeaturesRequest.
 	Key string `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`
-	// Also delete the other grains that store the key's events and nobody else's, such as a user's cookies.
+	// The key is a person: erase its events of other owners whole, and the keys that only it has used, such as cookies.
 	WithOwners    bool `protobuf:"varint,4,opt,name=with_owners,json=withOwners,proto3" json:"with_owners,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2178,38 +2178,66 @@ type DeleteEntityResponse struct {
 	Existed bool `protobuf:"varint,1,opt,name=existed,proto3" json:"existed,omitempty"`
 	// Each ENTITY@GENERATION whose equal key was kept, because it stores an event that now has another key.
 	Spared []string `protobuf:"bytes,2,rep,name=spared,proto3" json:"spared,omitempty"`
-	// The events that have the key or label its events, and stay in other grains. At most 1,000 entries.
+	// Not filled.
+	//
+	// Deprecated: Marked as deprecated in granary/app/v1/app.proto.
 	Remaining []*RemainingEvents `protobuf:"bytes,3,rep,name=remaining,proto3" json:"remaining,omitempty"`
-	// Each ENTITY.FEATURE that may have copied values of the erased events into the decisions of other owners.
+	// Not filled.
+	//
+	// Deprecated: Marked as deprecated in granary/app/v1/app.proto.
 	CopiedBy []string `protobuf:"bytes,4,rep,name=copied_by,json=copiedBy,proto3" json:"copied_by,omitempty"`
 	// The other entities that have lost keys which contain this one, such as an account with the key [customer, currency].
 	Dependents []string `protobuf:"bytes,5,rep,name=dependents,proto3" json:"dependents,omitempty"`
 	// The grains that with_owners has deleted, as KIND/KEY.
 	Owners []string `protobuf:"bytes,6,rep,name=owners,proto3" json:"owners,omitempty"`
-	// All of the app's history was searched.
+	// Always true.
+	//
+	// Deprecated: Marked as deprecated in granary/app/v1/app.proto.
 	Searched bool `protobuf:"varint,7,opt,name=searched,proto3" json:"searched,omitempty"`
-	// There are more events than remaining or mentions counts.
+	// Not filled.
+	//
+	// Deprecated: Marked as deprecated in granary/app/v1/app.proto.
 	Truncated bool `protobuf:"varint,8,opt,name=truncated,proto3" json:"truncated,omitempty"`
-	// For an item of a ranking, the number of other owners' events that name it. They are not in remaining.
+	// The number of events that keep an equal text in a member which is no key of the entity.
 	Mentions uint32 `protobuf:"varint,9,opt,name=mentions,proto3" json:"mentions,omitempty"`
-	// The other entities whose histories may keep the key, with the values that their features took from its events.
+	// Not filled.
+	//
+	// Deprecated: Marked as deprecated in granary/app/v1/app.proto.
 	CountedBy []string `protobuf:"bytes,10,rep,name=counted_by,json=countedBy,proto3" json:"counted_by,omitempty"`
-	// The timers of other entities that may keep the key.
+	// Not filled.
+	//
+	// Deprecated: Marked as deprecated in granary/app/v1/app.proto.
 	Timers []string `protobuf:"bytes,11,rep,name=timers,proto3" json:"timers,omitempty"`
-	// The lists that have the key.
+	// The lists that keep the key.
 	Lists []string `protobuf:"bytes,12,rep,name=lists,proto3" json:"lists,omitempty"`
-	// The subscriptions that feed the app. Their topics and dead-letter topics keep their messages.
+	// Not filled.
+	//
+	// Deprecated: Marked as deprecated in granary/app/v1/app.proto.
 	Feeds []string `protobuf:"bytes,13,rep,name=feeds,proto3" json:"feeds,omitempty"`
-	// The number of erased events by type.
+	// The number of events that were erased whole, by type.
 	Erased map[string]uint32 `protobuf:"bytes,14,rep,name=erased,proto3" json:"erased,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	// The keys of other entities that stay and may identify the same person.
+	// Not filled.
+	//
+	// Deprecated: Marked as deprecated in granary/app/v1/app.proto.
 	RemainingKeys []*RemainingKey `protobuf:"bytes,15,rep,name=remaining_keys,json=remainingKeys,proto3" json:"remaining_keys,omitempty"`
 	// Each ENTITY.FEATURE with first that becomes null and incomplete where it came from an erased event.
 	Incomplete []string `protobuf:"bytes,16,rep,name=incomplete,proto3" json:"incomplete,omitempty"`
-	// The actors that have received or sent the key's events, and still exist. At most 1,000.
+	// Not filled.
+	//
+	// Deprecated: Marked as deprecated in granary/app/v1/app.proto.
 	Actors []*RemainingActor `protobuf:"bytes,17,rep,name=actors,proto3" json:"actors,omitempty"`
-	// There are more such actors. A repeated deletion lists them once the others are deleted.
-	MoreActors    bool `protobuf:"varint,18,opt,name=more_actors,json=moreActors,proto3" json:"more_actors,omitempty"`
+	// Not filled.
+	//
+	// Deprecated: Marked as deprecated in granary/app/v1/app.proto.
+	MoreActors bool `protobuf:"varint,18,opt,name=more_actors,json=moreActors,proto3" json:"more_actors,omitempty"`
+	// The number of other owners' events that have lost the key, by type.
+	Redacted map[string]uint32 `protobuf:"bytes,19,rep,name=redacted,proto3" json:"redacted,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// The actors that were deleted, as ACTOR/KEY.
+	DeletedActors []string `protobuf:"bytes,20,rep,name=deleted_actors,json=deletedActors,proto3" json:"deleted_actors,omitempty"`
+	// The number of records that were replaced, including all copies.
+	Records uint64 `protobuf:"varint,21,opt,name=records,proto3" json:"records,omitempty"`
+	// In a preview, what would make the deletion fail. At most 100.
+	Obstacles     []string `protobuf:"bytes,22,rep,name=obstacles,proto3" json:"obstacles,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2258,6 +2286,7 @@ func (x *DeleteEntityResponse) GetSpared() []string {
 	return nil
 }
 
+// Deprecated: Marked as deprecated in granary/app/v1/app.proto.
 func (x *DeleteEntityResponse) GetRemaining() []*RemainingEvents {
 	if x != nil {
 		return x.Remaining
@@ -2265,6 +2294,7 @@ func (x *DeleteEntityResponse) GetRemaining() []*RemainingEvents {
 	return nil
 }
 
+// Deprecated: Marked as deprecated in granary/app/v1/app.proto.
 func (x *DeleteEntityResponse) GetCopiedBy() []string {
 	if x != nil {
 		return x.CopiedBy
@@ -2286,6 +2316,7 @@ func (x *DeleteEntityResponse) GetOwners() []string {
 	return nil
 }
 
+// Deprecated: Marked as deprecated in granary/app/v1/app.proto.
 func (x *DeleteEntityResponse) GetSearched() bool {
 	if x != nil {
 		return x.Searched
@@ -2293,6 +2324,7 @@ func (x *DeleteEntityResponse) GetSearched() bool {
 	return false
 }
 
+// Deprecated: Marked as deprecated in granary/app/v1/app.proto.
 func (x *DeleteEntityResponse) GetTruncated() bool {
 	if x != nil {
 		return x.Truncated
@@ -2307,6 +2339,7 @@ func (x *DeleteEntityResponse) GetMentions() uint32 {
 	return 0
 }
 
+// Deprecated: Marked as deprecated in granary/app/v1/app.proto.
 func (x *DeleteEntityResponse) GetCountedBy() []string {
 	if x != nil {
 		return x.CountedBy
@@ -2314,6 +2347,7 @@ func (x *DeleteEntityResponse) GetCountedBy() []string {
 	return nil
 }
 
+// Deprecated: Marked as deprecated in granary/app/v1/app.proto.
 func (x *DeleteEntityResponse) GetTimers() []string {
 	if x != nil {
 		return x.Timers
@@ -2328,6 +2362,7 @@ func (x *DeleteEntityResponse) GetLists() []string {
 	return nil
 }
 
+// Deprecated: Marked as deprecated in granary/app/v1/app.proto.
 func (x *DeleteEntityResponse) GetFeeds() []string {
 	if x != nil {
 		return x.Feeds
@@ -2342,6 +2377,7 @@ func (x *DeleteEntityResponse) GetErased() map[string]uint32 {
 	return nil
 }
 
+// Deprecated: Marked as deprecated in granary/app/v1/app.proto.
 func (x *DeleteEntityResponse) GetRemainingKeys() []*RemainingKey {
 	if x != nil {
 		return x.RemainingKeys
@@ -2356,6 +2392,7 @@ func (x *DeleteEntityResponse) GetIncomplete() []string {
 	return nil
 }
 
+// Deprecated: Marked as deprecated in granary/app/v1/app.proto.
 func (x *DeleteEntityResponse) GetActors() []*RemainingActor {
 	if x != nil {
 		return x.Actors
@@ -2363,6 +2400,7 @@ func (x *DeleteEntityResponse) GetActors() []*RemainingActor {
 	return nil
 }
 
+// Deprecated: Marked as deprecated in granary/app/v1/app.proto.
 func (x *DeleteEntityResponse) GetMoreActors() bool {
 	if x != nil {
 		return x.MoreActors
@@ -2370,7 +2408,254 @@ func (x *DeleteEntityResponse) GetMoreActors() bool {
 	return false
 }
 
-// RemainingActor keeps the fields of a deleted key's events in its history, and maybe in its state.
+func (x *DeleteEntityResponse) GetRedacted() map[string]uint32 {
+	if x != nil {
+		return x.Redacted
+	}
+	return nil
+}
+
+func (x *DeleteEntityResponse) GetDeletedActors() []string {
+	if x != nil {
+		return x.DeletedActors
+	}
+	return nil
+}
+
+func (x *DeleteEntityResponse) GetRecords() uint64 {
+	if x != nil {
+		return x.Records
+	}
+	return 0
+}
+
+func (x *DeleteEntityResponse) GetObstacles() []string {
+	if x != nil {
+		return x.Obstacles
+	}
+	return nil
+}
+
+// ListErasuresRequest is the request of ListErasures.
+type ListErasuresRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The app's name.
+	App           string `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListErasuresRequest) Reset() {
+	*x = ListErasuresRequest{}
+	mi := &file_granary_app_v1_app_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListErasuresRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListErasuresRequest) ProtoMessage() {}
+
+func (x *ListErasuresRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_app_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListErasuresRequest.ProtoReflect.Descriptor instead.
+func (*ListErasuresRequest) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *ListErasuresRequest) GetApp() string {
+	if x != nil {
+		return x.App
+	}
+	return ""
+}
+
+// ListErasuresResponse is the response of ListErasures.
+type ListErasuresResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The oldest first.
+	Erasures      []*ErasureStatus `protobuf:"bytes,1,rep,name=erasures,proto3" json:"erasures,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListErasuresResponse) Reset() {
+	*x = ListErasuresResponse{}
+	mi := &file_granary_app_v1_app_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListErasuresResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListErasuresResponse) ProtoMessage() {}
+
+func (x *ListErasuresResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_app_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListErasuresResponse.ProtoReflect.Descriptor instead.
+func (*ListErasuresResponse) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{30}
+}
+
+func (x *ListErasuresResponse) GetErasures() []*ErasureStatus {
+	if x != nil {
+		return x.Erasures
+	}
+	return nil
+}
+
+// ErasureStatus describes a DeleteEntity that has not finished. It does not have the key.
+type ErasureStatus struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The app's name.
+	App string `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
+	// The same for each attempt with one key and one value of with_owners.
+	Id string `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
+	// As in the request.
+	Entity string `protobuf:"bytes,3,opt,name=entity,proto3" json:"entity,omitempty"`
+	// As in the request.
+	WithOwners bool `protobuf:"varint,4,opt,name=with_owners,json=withOwners,proto3" json:"with_owners,omitempty"`
+	// What it is doing.
+	Phase string `protobuf:"bytes,5,opt,name=phase,proto3" json:"phase,omitempty"`
+	// The part of the phase that is done, from 0 to 1.
+	Done float64 `protobuf:"fixed64,6,opt,name=done,proto3" json:"done,omitempty"`
+	// The number of records that it has replaced.
+	Records uint64 `protobuf:"varint,7,opt,name=records,proto3" json:"records,omitempty"`
+	// The journal time of its last report, in Unix microseconds.
+	Reported int64 `protobuf:"varint,8,opt,name=reported,proto3" json:"reported,omitempty"`
+	// If set, it has failed for this reason, and waits for the deletion to be repeated.
+	Failure string `protobuf:"bytes,9,opt,name=failure,proto3" json:"failure,omitempty"`
+	// A restore has started it.
+	Restored      bool `protobuf:"varint,10,opt,name=restored,proto3" json:"restored,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ErasureStatus) Reset() {
+	*x = ErasureStatus{}
+	mi := &file_granary_app_v1_app_proto_msgTypes[31]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ErasureStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ErasureStatus) ProtoMessage() {}
+
+func (x *ErasureStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_app_proto_msgTypes[31]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ErasureStatus.ProtoReflect.Descriptor instead.
+func (*ErasureStatus) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{31}
+}
+
+func (x *ErasureStatus) GetApp() string {
+	if x != nil {
+		return x.App
+	}
+	return ""
+}
+
+func (x *ErasureStatus) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *ErasureStatus) GetEntity() string {
+	if x != nil {
+		return x.Entity
+	}
+	return ""
+}
+
+func (x *ErasureStatus) GetWithOwners() bool {
+	if x != nil {
+		return x.WithOwners
+	}
+	return false
+}
+
+func (x *ErasureStatus) GetPhase() string {
+	if x != nil {
+		return x.Phase
+	}
+	return ""
+}
+
+func (x *ErasureStatus) GetDone() float64 {
+	if x != nil {
+		return x.Done
+	}
+	return 0
+}
+
+func (x *ErasureStatus) GetRecords() uint64 {
+	if x != nil {
+		return x.Records
+	}
+	return 0
+}
+
+func (x *ErasureStatus) GetReported() int64 {
+	if x != nil {
+		return x.Reported
+	}
+	return 0
+}
+
+func (x *ErasureStatus) GetFailure() string {
+	if x != nil {
+		return x.Failure
+	}
+	return ""
+}
+
+func (x *ErasureStatus) GetRestored() bool {
+	if x != nil {
+		return x.Restored
+	}
+	return false
+}
+
+// RemainingActor is not used.
 type RemainingActor struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The type of actor.
@@ -2383,7 +2668,7 @@ type RemainingActor struct {
 
 func (x *RemainingActor) Reset() {
 	*x = RemainingActor{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[29]
+	mi := &file_granary_app_v1_app_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2395,7 +2680,7 @@ func (x *RemainingActor) String() string {
 func (*RemainingActor) ProtoMessage() {}
 
 func (x *RemainingActor) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[29]
+	mi := &file_granary_app_v1_app_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2408,7 +2693,7 @@ func (x *RemainingActor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemainingActor.ProtoReflect.Descriptor instead.
 func (*RemainingActor) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{29}
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *RemainingActor) GetActor() string {
@@ -2425,7 +2710,7 @@ func (x *RemainingActor) GetKey() string {
 	return ""
 }
 
-// RemainingKey is a key of a deleted key's events.
+// RemainingKey is not used.
 type RemainingKey struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The entity's name.
@@ -2440,7 +2725,7 @@ type RemainingKey struct {
 
 func (x *RemainingKey) Reset() {
 	*x = RemainingKey{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[30]
+	mi := &file_granary_app_v1_app_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2452,7 +2737,7 @@ func (x *RemainingKey) String() string {
 func (*RemainingKey) ProtoMessage() {}
 
 func (x *RemainingKey) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[30]
+	mi := &file_granary_app_v1_app_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2465,7 +2750,7 @@ func (x *RemainingKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemainingKey.ProtoReflect.Descriptor instead.
 func (*RemainingKey) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{30}
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *RemainingKey) GetEntity() string {
@@ -2506,7 +2791,7 @@ type PreviewDeletionRequest struct {
 
 func (x *PreviewDeletionRequest) Reset() {
 	*x = PreviewDeletionRequest{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[31]
+	mi := &file_granary_app_v1_app_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2518,7 +2803,7 @@ func (x *PreviewDeletionRequest) String() string {
 func (*PreviewDeletionRequest) ProtoMessage() {}
 
 func (x *PreviewDeletionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[31]
+	mi := &file_granary_app_v1_app_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2531,7 +2816,7 @@ func (x *PreviewDeletionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewDeletionRequest.ProtoReflect.Descriptor instead.
 func (*PreviewDeletionRequest) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{31}
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *PreviewDeletionRequest) GetApp() string {
@@ -2573,7 +2858,7 @@ type PreviewDeletionResponse struct {
 
 func (x *PreviewDeletionResponse) Reset() {
 	*x = PreviewDeletionResponse{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[32]
+	mi := &file_granary_app_v1_app_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2585,7 +2870,7 @@ func (x *PreviewDeletionResponse) String() string {
 func (*PreviewDeletionResponse) ProtoMessage() {}
 
 func (x *PreviewDeletionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[32]
+	mi := &file_granary_app_v1_app_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2598,7 +2883,7 @@ func (x *PreviewDeletionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewDeletionResponse.ProtoReflect.Descriptor instead.
 func (*PreviewDeletionResponse) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{32}
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *PreviewDeletionResponse) GetDeletion() *DeleteEntityResponse {
@@ -2608,7 +2893,7 @@ func (x *PreviewDeletionResponse) GetDeletion() *DeleteEntityResponse {
 	return nil
 }
 
-// RemainingEvents are events of a deleted key, or events that label them.
+// RemainingEvents is not used.
 type RemainingEvents struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The grain that stores them, as KIND/KEY.
@@ -2639,7 +2924,7 @@ type RemainingEvents struct {
 
 func (x *RemainingEvents) Reset() {
 	*x = RemainingEvents{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[33]
+	mi := &file_granary_app_v1_app_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2651,7 +2936,7 @@ func (x *RemainingEvents) String() string {
 func (*RemainingEvents) ProtoMessage() {}
 
 func (x *RemainingEvents) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[33]
+	mi := &file_granary_app_v1_app_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2664,7 +2949,7 @@ func (x *RemainingEvents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemainingEvents.ProtoReflect.Descriptor instead.
 func (*RemainingEvents) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{33}
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *RemainingEvents) GetGrain() string {
@@ -2922,36 +3207,60 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\x06entity\x18\x02 \x01(\tR\x06entity\x12\x10\n" +
 	"\x03key\x18\x03 \x01(\tR\x03key\x12\x1f\n" +
 	"\vwith_owners\x18\x04 \x01(\bR\n" +
-	"withOwners\"\xd8\x05\n" +
+	"withOwners\"\xec\a\n" +
 	"\x14DeleteEntityResponse\x12\x18\n" +
 	"\aexisted\x18\x01 \x01(\bR\aexisted\x12\x16\n" +
-	"\x06spared\x18\x02 \x03(\tR\x06spared\x12=\n" +
-	"\tremaining\x18\x03 \x03(\v2\x1f.granary.app.v1.RemainingEventsR\tremaining\x12\x1b\n" +
-	"\tcopied_by\x18\x04 \x03(\tR\bcopiedBy\x12\x1e\n" +
+	"\x06spared\x18\x02 \x03(\tR\x06spared\x12A\n" +
+	"\tremaining\x18\x03 \x03(\v2\x1f.granary.app.v1.RemainingEventsB\x02\x18\x01R\tremaining\x12\x1f\n" +
+	"\tcopied_by\x18\x04 \x03(\tB\x02\x18\x01R\bcopiedBy\x12\x1e\n" +
 	"\n" +
 	"dependents\x18\x05 \x03(\tR\n" +
 	"dependents\x12\x16\n" +
-	"\x06owners\x18\x06 \x03(\tR\x06owners\x12\x1a\n" +
-	"\bsearched\x18\a \x01(\bR\bsearched\x12\x1c\n" +
-	"\ttruncated\x18\b \x01(\bR\ttruncated\x12\x1a\n" +
-	"\bmentions\x18\t \x01(\rR\bmentions\x12\x1d\n" +
+	"\x06owners\x18\x06 \x03(\tR\x06owners\x12\x1e\n" +
+	"\bsearched\x18\a \x01(\bB\x02\x18\x01R\bsearched\x12 \n" +
+	"\ttruncated\x18\b \x01(\bB\x02\x18\x01R\ttruncated\x12\x1a\n" +
+	"\bmentions\x18\t \x01(\rR\bmentions\x12!\n" +
 	"\n" +
 	"counted_by\x18\n" +
-	" \x03(\tR\tcountedBy\x12\x16\n" +
-	"\x06timers\x18\v \x03(\tR\x06timers\x12\x14\n" +
-	"\x05lists\x18\f \x03(\tR\x05lists\x12\x14\n" +
-	"\x05feeds\x18\r \x03(\tR\x05feeds\x12H\n" +
-	"\x06erased\x18\x0e \x03(\v20.granary.app.v1.DeleteEntityResponse.ErasedEntryR\x06erased\x12C\n" +
-	"\x0eremaining_keys\x18\x0f \x03(\v2\x1c.granary.app.v1.RemainingKeyR\rremainingKeys\x12\x1e\n" +
+	" \x03(\tB\x02\x18\x01R\tcountedBy\x12\x1a\n" +
+	"\x06timers\x18\v \x03(\tB\x02\x18\x01R\x06timers\x12\x14\n" +
+	"\x05lists\x18\f \x03(\tR\x05lists\x12\x18\n" +
+	"\x05feeds\x18\r \x03(\tB\x02\x18\x01R\x05feeds\x12H\n" +
+	"\x06erased\x18\x0e \x03(\v20.granary.app.v1.DeleteEntityResponse.ErasedEntryR\x06erased\x12G\n" +
+	"\x0eremaining_keys\x18\x0f \x03(\v2\x1c.granary.app.v1.RemainingKeyB\x02\x18\x01R\rremainingKeys\x12\x1e\n" +
 	"\n" +
 	"incomplete\x18\x10 \x03(\tR\n" +
-	"incomplete\x126\n" +
-	"\x06actors\x18\x11 \x03(\v2\x1e.granary.app.v1.RemainingActorR\x06actors\x12\x1f\n" +
-	"\vmore_actors\x18\x12 \x01(\bR\n" +
-	"moreActors\x1a9\n" +
+	"incomplete\x12:\n" +
+	"\x06actors\x18\x11 \x03(\v2\x1e.granary.app.v1.RemainingActorB\x02\x18\x01R\x06actors\x12#\n" +
+	"\vmore_actors\x18\x12 \x01(\bB\x02\x18\x01R\n" +
+	"moreActors\x12N\n" +
+	"\bredacted\x18\x13 \x03(\v22.granary.app.v1.DeleteEntityResponse.RedactedEntryR\bredacted\x12%\n" +
+	"\x0edeleted_actors\x18\x14 \x03(\tR\rdeletedActors\x12\x18\n" +
+	"\arecords\x18\x15 \x01(\x04R\arecords\x12\x1c\n" +
+	"\tobstacles\x18\x16 \x03(\tR\tobstacles\x1a9\n" +
 	"\vErasedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\"8\n" +
+	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\x1a;\n" +
+	"\rRedactedEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\"'\n" +
+	"\x13ListErasuresRequest\x12\x10\n" +
+	"\x03app\x18\x01 \x01(\tR\x03app\"Q\n" +
+	"\x14ListErasuresResponse\x129\n" +
+	"\berasures\x18\x01 \x03(\v2\x1d.granary.app.v1.ErasureStatusR\berasures\"\x80\x02\n" +
+	"\rErasureStatus\x12\x10\n" +
+	"\x03app\x18\x01 \x01(\tR\x03app\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\tR\x02id\x12\x16\n" +
+	"\x06entity\x18\x03 \x01(\tR\x06entity\x12\x1f\n" +
+	"\vwith_owners\x18\x04 \x01(\bR\n" +
+	"withOwners\x12\x14\n" +
+	"\x05phase\x18\x05 \x01(\tR\x05phase\x12\x12\n" +
+	"\x04done\x18\x06 \x01(\x01R\x04done\x12\x18\n" +
+	"\arecords\x18\a \x01(\x04R\arecords\x12\x1a\n" +
+	"\breported\x18\b \x01(\x03R\breported\x12\x18\n" +
+	"\afailure\x18\t \x01(\tR\afailure\x12\x1a\n" +
+	"\brestored\x18\n" +
+	" \x01(\bR\brestored\"8\n" +
 	"\x0eRemainingActor\x12\x14\n" +
 	"\x05actor\x18\x01 \x01(\tR\x05actor\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\"V\n" +
@@ -2982,7 +3291,7 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\x05owner\x18\v \x01(\tR\x05owner\x1a9\n" +
 	"\vOthersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x012\xa4\x0e\n" +
+	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x012\xff\x0e\n" +
 	"\n" +
 	"AppService\x12M\n" +
 	"\bApplyApp\x12\x1f.granary.app.v1.ApplyAppRequest\x1a .granary.app.v1.ApplyAppResponse\x12M\n" +
@@ -3000,7 +3309,8 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\vGetFeatures\x12\".granary.app.v1.GetFeaturesRequest\x1a#.granary.app.v1.GetFeaturesResponse\x12Y\n" +
 	"\fPreviewEvent\x12#.granary.app.v1.PreviewEventRequest\x1a$.granary.app.v1.PreviewEventResponse\x12Y\n" +
 	"\fDeleteEntity\x12#.granary.app.v1.DeleteEntityRequest\x1a$.granary.app.v1.DeleteEntityResponse\x12b\n" +
-	"\x0fPreviewDeletion\x12&.granary.app.v1.PreviewDeletionRequest\x1a'.granary.app.v1.PreviewDeletionResponse\x12b\n" +
+	"\x0fPreviewDeletion\x12&.granary.app.v1.PreviewDeletionRequest\x1a'.granary.app.v1.PreviewDeletionResponse\x12Y\n" +
+	"\fListErasures\x12#.granary.app.v1.ListErasuresRequest\x1a$.granary.app.v1.ListErasuresResponse\x12b\n" +
 	"\x0fExplainDecision\x12&.granary.app.v1.ExplainDecisionRequest\x1a'.granary.app.v1.ExplainDecisionResponse\x12V\n" +
 	"\vChangeLists\x12\".granary.app.v1.ChangeListsRequest\x1a#.granary.app.v1.ChangeListsResponse\x12M\n" +
 	"\bGetLists\x12\x1f.granary.app.v1.GetListsRequest\x1a .granary.app.v1.GetListsResponse\x12M\n" +
@@ -3021,7 +3331,7 @@ func file_granary_app_v1_app_proto_rawDescGZIP() []byte {
 	return file_granary_app_v1_app_proto_rawDescData
 }
 
-var file_granary_app_v1_app_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
+var file_granary_app_v1_app_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
 var file_granary_app_v1_app_proto_goTypes = []any{
 	(*AppVersion)(nil),              // 0: granary.app.v1.AppVersion
 	(*App)(nil),                     // 1: granary.app.v1.App
@@ -3052,126 +3362,134 @@ var file_granary_app_v1_app_proto_goTypes = []any{
 	(*PreviewEventResponse)(nil),    // 26: granary.app.v1.PreviewEventResponse
 	(*DeleteEntityRequest)(nil),     // 27: granary.app.v1.DeleteEntityRequest
 	(*DeleteEntityResponse)(nil),    // 28: granary.app.v1.DeleteEntityResponse
-	(*RemainingActor)(nil),          // 29: granary.app.v1.RemainingActor
-	(*RemainingKey)(nil),            // 30: granary.app.v1.RemainingKey
-	(*PreviewDeletionRequest)(nil),  // 31: granary.app.v1.PreviewDeletionRequest
-	(*PreviewDeletionResponse)(nil), // 32: granary.app.v1.PreviewDeletionResponse
-	(*RemainingEvents)(nil),         // 33: granary.app.v1.RemainingEvents
-	nil,                             // 34: granary.app.v1.ApplyAppRequest.ScriptsEntry
-	nil,                             // 35: granary.app.v1.DeleteEntityResponse.ErasedEntry
-	nil,                             // 36: granary.app.v1.RemainingEvents.OthersEntry
-	(*timestamppb.Timestamp)(nil),   // 37: google.protobuf.Timestamp
-	(*Spec)(nil),                    // 38: granary.app.v1.Spec
-	(*ActorStatus)(nil),             // 39: granary.app.v1.ActorStatus
-	(*RequestStatus)(nil),           // 40: granary.app.v1.RequestStatus
-	(*structpb.Struct)(nil),         // 41: google.protobuf.Struct
-	(*Decision)(nil),                // 42: granary.app.v1.Decision
-	(*FeatureRow)(nil),              // 43: granary.app.v1.FeatureRow
-	(*Ranking)(nil),                 // 44: granary.app.v1.Ranking
-	(*MissingItem)(nil),             // 45: granary.app.v1.MissingItem
-	(*GetAppStatsRequest)(nil),      // 46: granary.app.v1.GetAppStatsRequest
-	(*AcceptTrainingRequest)(nil),   // 47: granary.app.v1.AcceptTrainingRequest
-	(*ExplainDecisionRequest)(nil),  // 48: granary.app.v1.ExplainDecisionRequest
-	(*ChangeListsRequest)(nil),      // 49: granary.app.v1.ChangeListsRequest
-	(*GetListsRequest)(nil),         // 50: granary.app.v1.GetListsRequest
-	(*EditListRequest)(nil),         // 51: granary.app.v1.EditListRequest
-	(*ReplaceListRequest)(nil),      // 52: granary.app.v1.ReplaceListRequest
-	(*GetListRowsRequest)(nil),      // 53: granary.app.v1.GetListRowsRequest
-	(*RankRequest)(nil),             // 54: granary.app.v1.RankRequest
-	(*GetAppStatsResponse)(nil),     // 55: granary.app.v1.GetAppStatsResponse
-	(*AcceptTrainingResponse)(nil),  // 56: granary.app.v1.AcceptTrainingResponse
-	(*ExplainDecisionResponse)(nil), // 57: granary.app.v1.ExplainDecisionResponse
-	(*ChangeListsResponse)(nil),     // 58: granary.app.v1.ChangeListsResponse
-	(*GetListsResponse)(nil),        // 59: granary.app.v1.GetListsResponse
-	(*EditListResponse)(nil),        // 60: granary.app.v1.EditListResponse
-	(*ReplaceListResponse)(nil),     // 61: granary.app.v1.ReplaceListResponse
-	(*GetListRowsResponse)(nil),     // 62: granary.app.v1.GetListRowsResponse
-	(*RankResponse)(nil),            // 63: granary.app.v1.RankResponse
+	(*ListErasuresRequest)(nil),     // 29: granary.app.v1.ListErasuresRequest
+	(*ListErasuresResponse)(nil),    // 30: granary.app.v1.ListErasuresResponse
+	(*ErasureStatus)(nil),           // 31: granary.app.v1.ErasureStatus
+	(*RemainingActor)(nil),          // 32: granary.app.v1.RemainingActor
+	(*RemainingKey)(nil),            // 33: granary.app.v1.RemainingKey
+	(*PreviewDeletionRequest)(nil),  // 34: granary.app.v1.PreviewDeletionRequest
+	(*PreviewDeletionResponse)(nil), // 35: granary.app.v1.PreviewDeletionResponse
+	(*RemainingEvents)(nil),         // 36: granary.app.v1.RemainingEvents
+	nil,                             // 37: granary.app.v1.ApplyAppRequest.ScriptsEntry
+	nil,                             // 38: granary.app.v1.DeleteEntityResponse.ErasedEntry
+	nil,                             // 39: granary.app.v1.DeleteEntityResponse.RedactedEntry
+	nil,                             // 40: granary.app.v1.RemainingEvents.OthersEntry
+	(*timestamppb.Timestamp)(nil),   // 41: google.protobuf.Timestamp
+	(*Spec)(nil),                    // 42: granary.app.v1.Spec
+	(*ActorStatus)(nil),             // 43: granary.app.v1.ActorStatus
+	(*RequestStatus)(nil),           // 44: granary.app.v1.RequestStatus
+	(*structpb.Struct)(nil),         // 45: google.protobuf.Struct
+	(*Decision)(nil),                // 46: granary.app.v1.Decision
+	(*FeatureRow)(nil),              // 47: granary.app.v1.FeatureRow
+	(*Ranking)(nil),                 // 48: granary.app.v1.Ranking
+	(*MissingItem)(nil),             // 49: granary.app.v1.MissingItem
+	(*GetAppStatsRequest)(nil),      // 50: granary.app.v1.GetAppStatsRequest
+	(*AcceptTrainingRequest)(nil),   // 51: granary.app.v1.AcceptTrainingRequest
+	(*ExplainDecisionRequest)(nil),  // 52: granary.app.v1.ExplainDecisionRequest
+	(*ChangeListsRequest)(nil),      // 53: granary.app.v1.ChangeListsRequest
+	(*GetListsRequest)(nil),         // 54: granary.app.v1.GetListsRequest
+	(*EditListRequest)(nil),         // 55: granary.app.v1.EditListRequest
+	(*ReplaceListRequest)(nil),      // 56: granary.app.v1.ReplaceListRequest
+	(*GetListRowsRequest)(nil),      // 57: granary.app.v1.GetListRowsRequest
+	(*RankRequest)(nil),             // 58: granary.app.v1.RankRequest
+	(*GetAppStatsResponse)(nil),     // 59: granary.app.v1.GetAppStatsResponse
+	(*AcceptTrainingResponse)(nil),  // 60: granary.app.v1.AcceptTrainingResponse
+	(*ExplainDecisionResponse)(nil), // 61: granary.app.v1.ExplainDecisionResponse
+	(*ChangeListsResponse)(nil),     // 62: granary.app.v1.ChangeListsResponse
+	(*GetListsResponse)(nil),        // 63: granary.app.v1.GetListsResponse
+	(*EditListResponse)(nil),        // 64: granary.app.v1.EditListResponse
+	(*ReplaceListResponse)(nil),     // 65: granary.app.v1.ReplaceListResponse
+	(*GetListRowsResponse)(nil),     // 66: granary.app.v1.GetListRowsResponse
+	(*RankResponse)(nil),            // 67: granary.app.v1.RankResponse
 }
 var file_granary_app_v1_app_proto_depIdxs = []int32{
-	37, // 0: granary.app.v1.AppVersion.apply_time:type_name -> google.protobuf.Timestamp
-	38, // 1: granary.app.v1.AppVersion.spec:type_name -> granary.app.v1.Spec
+	41, // 0: granary.app.v1.AppVersion.apply_time:type_name -> google.protobuf.Timestamp
+	42, // 1: granary.app.v1.AppVersion.spec:type_name -> granary.app.v1.Spec
 	0,  // 2: granary.app.v1.App.active:type_name -> granary.app.v1.AppVersion
 	0,  // 3: granary.app.v1.App.pending:type_name -> granary.app.v1.AppVersion
 	3,  // 4: granary.app.v1.App.backfill:type_name -> granary.app.v1.Backfill
 	0,  // 5: granary.app.v1.App.history:type_name -> granary.app.v1.AppVersion
 	2,  // 6: granary.app.v1.App.owners:type_name -> granary.app.v1.Ownership
-	37, // 7: granary.app.v1.App.create_time:type_name -> google.protobuf.Timestamp
-	39, // 8: granary.app.v1.App.actors:type_name -> granary.app.v1.ActorStatus
-	40, // 9: granary.app.v1.App.requests:type_name -> granary.app.v1.RequestStatus
-	37, // 10: granary.app.v1.Backfill.start_time:type_name -> google.protobuf.Timestamp
+	41, // 7: granary.app.v1.App.create_time:type_name -> google.protobuf.Timestamp
+	43, // 8: granary.app.v1.App.actors:type_name -> granary.app.v1.ActorStatus
+	44, // 9: granary.app.v1.App.requests:type_name -> granary.app.v1.RequestStatus
+	41, // 10: granary.app.v1.Backfill.start_time:type_name -> google.protobuf.Timestamp
 	6,  // 11: granary.app.v1.ApplyAppRequest.files:type_name -> granary.app.v1.ModelFile
-	34, // 12: granary.app.v1.ApplyAppRequest.scripts:type_name -> granary.app.v1.ApplyAppRequest.ScriptsEntry
+	37, // 12: granary.app.v1.ApplyAppRequest.scripts:type_name -> granary.app.v1.ApplyAppRequest.ScriptsEntry
 	4,  // 13: granary.app.v1.ApplyAppResponse.changes:type_name -> granary.app.v1.Change
 	1,  // 14: granary.app.v1.ListAppsResponse.apps:type_name -> granary.app.v1.App
 	1,  // 15: granary.app.v1.GetAppResponse.app:type_name -> granary.app.v1.App
 	0,  // 16: granary.app.v1.GetAppVersionResponse.version:type_name -> granary.app.v1.AppVersion
 	19, // 17: granary.app.v1.SendEventsRequest.false_labels:type_name -> granary.app.v1.FalseLabel
-	41, // 18: granary.app.v1.SendEventsRequest.objects:type_name -> google.protobuf.Struct
-	37, // 19: granary.app.v1.FalseLabel.time:type_name -> google.protobuf.Timestamp
-	42, // 20: granary.app.v1.SendEventsResponse.decisions:type_name -> granary.app.v1.Decision
+	45, // 18: granary.app.v1.SendEventsRequest.objects:type_name -> google.protobuf.Struct
+	41, // 19: granary.app.v1.FalseLabel.time:type_name -> google.protobuf.Timestamp
+	46, // 20: granary.app.v1.SendEventsResponse.decisions:type_name -> granary.app.v1.Decision
 	18, // 21: granary.app.v1.StreamEventsRequest.batch:type_name -> granary.app.v1.SendEventsRequest
 	20, // 22: granary.app.v1.StreamEventsResponse.result:type_name -> granary.app.v1.SendEventsResponse
-	37, // 23: granary.app.v1.GetFeaturesRequest.at:type_name -> google.protobuf.Timestamp
-	43, // 24: granary.app.v1.GetFeaturesResponse.rows:type_name -> granary.app.v1.FeatureRow
-	41, // 25: granary.app.v1.PreviewEventRequest.object:type_name -> google.protobuf.Struct
-	43, // 26: granary.app.v1.PreviewEventResponse.row:type_name -> granary.app.v1.FeatureRow
-	42, // 27: granary.app.v1.PreviewEventResponse.decision:type_name -> granary.app.v1.Decision
-	44, // 28: granary.app.v1.PreviewEventResponse.ranking:type_name -> granary.app.v1.Ranking
-	45, // 29: granary.app.v1.PreviewEventResponse.missing:type_name -> granary.app.v1.MissingItem
-	33, // 30: granary.app.v1.DeleteEntityResponse.remaining:type_name -> granary.app.v1.RemainingEvents
-	35, // 31: granary.app.v1.DeleteEntityResponse.erased:type_name -> granary.app.v1.DeleteEntityResponse.ErasedEntry
-	30, // 32: granary.app.v1.DeleteEntityResponse.remaining_keys:type_name -> granary.app.v1.RemainingKey
-	29, // 33: granary.app.v1.DeleteEntityResponse.actors:type_name -> granary.app.v1.RemainingActor
-	28, // 34: granary.app.v1.PreviewDeletionResponse.deletion:type_name -> granary.app.v1.DeleteEntityResponse
-	36, // 35: granary.app.v1.RemainingEvents.others:type_name -> granary.app.v1.RemainingEvents.OthersEntry
-	5,  // 36: granary.app.v1.AppService.ApplyApp:input_type -> granary.app.v1.ApplyAppRequest
-	8,  // 37: granary.app.v1.AppService.ListApps:input_type -> granary.app.v1.ListAppsRequest
-	10, // 38: granary.app.v1.AppService.GetApp:input_type -> granary.app.v1.GetAppRequest
-	12, // 39: granary.app.v1.AppService.GetAppVersion:input_type -> granary.app.v1.GetAppVersionRequest
-	46, // 40: granary.app.v1.AppService.GetAppStats:input_type -> granary.app.v1.GetAppStatsRequest
-	47, // 41: granary.app.v1.AppService.AcceptTraining:input_type -> granary.app.v1.AcceptTrainingRequest
-	14, // 42: granary.app.v1.AppService.RebuildApp:input_type -> granary.app.v1.RebuildAppRequest
-	16, // 43: granary.app.v1.AppService.DeleteApp:input_type -> granary.app.v1.DeleteAppRequest
-	18, // 44: granary.app.v1.AppService.SendEvents:input_type -> granary.app.v1.SendEventsRequest
-	21, // 45: granary.app.v1.AppService.StreamEvents:input_type -> granary.app.v1.StreamEventsRequest
-	23, // 46: granary.app.v1.AppService.GetFeatures:input_type -> granary.app.v1.GetFeaturesRequest
-	25, // 47: granary.app.v1.AppService.PreviewEvent:input_type -> granary.app.v1.PreviewEventRequest
-	27, // 48: granary.app.v1.AppService.DeleteEntity:input_type -> granary.app.v1.DeleteEntityRequest
-	31, // 49: granary.app.v1.AppService.PreviewDeletion:input_type -> granary.app.v1.PreviewDeletionRequest
-	48, // 50: granary.app.v1.AppService.ExplainDecision:input_type -> granary.app.v1.ExplainDecisionRequest
-	49, // 51: granary.app.v1.AppService.ChangeLists:input_type -> granary.app.v1.ChangeListsRequest
-	50, // 52: granary.app.v1.AppService.GetLists:input_type -> granary.app.v1.GetListsRequest
-	51, // 53: granary.app.v1.AppService.EditList:input_type -> granary.app.v1.EditListRequest
-	52, // 54: granary.app.v1.AppService.ReplaceList:input_type -> granary.app.v1.ReplaceListRequest
-	53, // 55: granary.app.v1.AppService.GetListRows:input_type -> granary.app.v1.GetListRowsRequest
-	54, // 56: granary.app.v1.AppService.Rank:input_type -> granary.app.v1.RankRequest
-	7,  // 57: granary.app.v1.AppService.ApplyApp:output_type -> granary.app.v1.ApplyAppResponse
-	9,  // 58: granary.app.v1.AppService.ListApps:output_type -> granary.app.v1.ListAppsResponse
-	11, // 59: granary.app.v1.AppService.GetApp:output_type -> granary.app.v1.GetAppResponse
-	13, // 60: granary.app.v1.AppService.GetAppVersion:output_type -> granary.app.v1.GetAppVersionResponse
-	55, // 61: granary.app.v1.AppService.GetAppStats:output_type -> granary.app.v1.GetAppStatsResponse
-	56, // 62: granary.app.v1.AppService.AcceptTraining:output_type -> granary.app.v1.AcceptTrainingResponse
-	15, // 63: granary.app.v1.AppService.RebuildApp:output_type -> granary.app.v1.RebuildAppResponse
-	17, // 64: granary.app.v1.AppService.DeleteApp:output_type -> granary.app.v1.DeleteAppResponse
-	20, // 65: granary.app.v1.AppService.SendEvents:output_type -> granary.app.v1.SendEventsResponse
-	22, // 66: granary.app.v1.AppService.StreamEvents:output_type -> granary.app.v1.StreamEventsResponse
-	24, // 67: granary.app.v1.AppService.GetFeatures:output_type -> granary.app.v1.GetFeaturesResponse
-	26, // 68: granary.app.v1.AppService.PreviewEvent:output_type -> granary.app.v1.PreviewEventResponse
-	28, // 69: granary.app.v1.AppService.DeleteEntity:output_type -> granary.app.v1.DeleteEntityResponse
-	32, // 70: granary.app.v1.AppService.PreviewDeletion:output_type -> granary.app.v1.PreviewDeletionResponse
-	57, // 71: granary.app.v1.AppService.ExplainDecision:output_type -> granary.app.v1.ExplainDecisionResponse
-	58, // 72: granary.app.v1.AppService.ChangeLists:output_type -> granary.app.v1.ChangeListsResponse
-	59, // 73: granary.app.v1.AppService.GetLists:output_type -> granary.app.v1.GetListsResponse
-	60, // 74: granary.app.v1.AppService.EditList:output_type -> granary.app.v1.EditListResponse
-	61, // 75: granary.app.v1.AppService.ReplaceList:output_type -> granary.app.v1.ReplaceListResponse
-	62, // 76: granary.app.v1.AppService.GetListRows:output_type -> granary.app.v1.GetListRowsResponse
-	63, // 77: granary.app.v1.AppService.Rank:output_type -> granary.app.v1.RankResponse
-	57, // [57:78] is the sub-list for method output_type
-	36, // [36:57] is the sub-list for method input_type
-	36, // [36:36] is the sub-list for extension type_name
-	36, // [36:36] is the sub-list for extension extendee
-	0,  // [0:36] is the sub-list for field type_name
+	41, // 23: granary.app.v1.GetFeaturesRequest.at:type_name -> google.protobuf.Timestamp
+	47, // 24: granary.app.v1.GetFeaturesResponse.rows:type_name -> granary.app.v1.FeatureRow
+	45, // 25: granary.app.v1.PreviewEventRequest.object:type_name -> google.protobuf.Struct
+	47, // 26: granary.app.v1.PreviewEventResponse.row:type_name -> granary.app.v1.FeatureRow
+	46, // 27: granary.app.v1.PreviewEventResponse.decision:type_name -> granary.app.v1.Decision
+	48, // 28: granary.app.v1.PreviewEventResponse.ranking:type_name -> granary.app.v1.Ranking
+	49, // 29: granary.app.v1.PreviewEventResponse.missing:type_name -> granary.app.v1.MissingItem
+	36, // 30: granary.app.v1.DeleteEntityResponse.remaining:type_name -> granary.app.v1.RemainingEvents
+	38, // 31: granary.app.v1.DeleteEntityResponse.erased:type_name -> granary.app.v1.DeleteEntityResponse.ErasedEntry
+	33, // 32: granary.app.v1.DeleteEntityResponse.remaining_keys:type_name -> granary.app.v1.RemainingKey
+	32, // 33: granary.app.v1.DeleteEntityResponse.actors:type_name -> granary.app.v1.RemainingActor
+	39, // 34: granary.app.v1.DeleteEntityResponse.redacted:type_name -> granary.app.v1.DeleteEntityResponse.RedactedEntry
+	31, // 35: granary.app.v1.ListErasuresResponse.erasures:type_name -> granary.app.v1.ErasureStatus
+	28, // 36: granary.app.v1.PreviewDeletionResponse.deletion:type_name -> granary.app.v1.DeleteEntityResponse
+	40, // 37: granary.app.v1.RemainingEvents.others:type_name -> granary.app.v1.RemainingEvents.OthersEntry
+	5,  // 38: granary.app.v1.AppService.ApplyApp:input_type -> granary.app.v1.ApplyAppRequest
+	8,  // 39: granary.app.v1.AppService.ListApps:input_type -> granary.app.v1.ListAppsRequest
+	10, // 40: granary.app.v1.AppService.GetApp:input_type -> granary.app.v1.GetAppRequest
+	12, // 41: granary.app.v1.AppService.GetAppVersion:input_type -> granary.app.v1.GetAppVersionRequest
+	50, // 42: granary.app.v1.AppService.GetAppStats:input_type -> granary.app.v1.GetAppStatsRequest
+	51, // 43: granary.app.v1.AppService.AcceptTraining:input_type -> granary.app.v1.AcceptTrainingRequest
+	14, // 44: granary.app.v1.AppService.RebuildApp:input_type -> granary.app.v1.RebuildAppRequest
+	16, // 45: granary.app.v1.AppService.DeleteApp:input_type -> granary.app.v1.DeleteAppRequest
+	18, // 46: granary.app.v1.AppService.SendEvents:input_type -> granary.app.v1.SendEventsRequest
+	21, // 47: granary.app.v1.AppService.StreamEvents:input_type -> granary.app.v1.StreamEventsRequest
+	23, // 48: granary.app.v1.AppService.GetFeatures:input_type -> granary.app.v1.GetFeaturesRequest
+	25, // 49: granary.app.v1.AppService.PreviewEvent:input_type -> granary.app.v1.PreviewEventRequest
+	27, // 50: granary.app.v1.AppService.DeleteEntity:input_type -> granary.app.v1.DeleteEntityRequest
+	34, // 51: granary.app.v1.AppService.PreviewDeletion:input_type -> granary.app.v1.PreviewDeletionRequest
+	29, // 52: granary.app.v1.AppService.ListErasures:input_type -> granary.app.v1.ListErasuresRequest
+	52, // 53: granary.app.v1.AppService.ExplainDecision:input_type -> granary.app.v1.ExplainDecisionRequest
+	53, // 54: granary.app.v1.AppService.ChangeLists:input_type -> granary.app.v1.ChangeListsRequest
+	54, // 55: granary.app.v1.AppService.GetLists:input_type -> granary.app.v1.GetListsRequest
+	55, // 56: granary.app.v1.AppService.EditList:input_type -> granary.app.v1.EditListRequest
+	56, // 57: granary.app.v1.AppService.ReplaceList:input_type -> granary.app.v1.ReplaceListRequest
+	57, // 58: granary.app.v1.AppService.GetListRows:input_type -> granary.app.v1.GetListRowsRequest
+	58, // 59: granary.app.v1.AppService.Rank:input_type -> granary.app.v1.RankRequest
+	7,  // 60: granary.app.v1.AppService.ApplyApp:output_type -> granary.app.v1.ApplyAppResponse
+	9,  // 61: granary.app.v1.AppService.ListApps:output_type -> granary.app.v1.ListAppsResponse
+	11, // 62: granary.app.v1.AppService.GetApp:output_type -> granary.app.v1.GetAppResponse
+	13, // 63: granary.app.v1.AppService.GetAppVersion:output_type -> granary.app.v1.GetAppVersionResponse
+	59, // 64: granary.app.v1.AppService.GetAppStats:output_type -> granary.app.v1.GetAppStatsResponse
+	60, // 65: granary.app.v1.AppService.AcceptTraining:output_type -> granary.app.v1.AcceptTrainingResponse
+	15, // 66: granary.app.v1.AppService.RebuildApp:output_type -> granary.app.v1.RebuildAppResponse
+	17, // 67: granary.app.v1.AppService.DeleteApp:output_type -> granary.app.v1.DeleteAppResponse
+	20, // 68: granary.app.v1.AppService.SendEvents:output_type -> granary.app.v1.SendEventsResponse
+	22, // 69: granary.app.v1.AppService.StreamEvents:output_type -> granary.app.v1.StreamEventsResponse
+	24, // 70: granary.app.v1.AppService.GetFeatures:output_type -> granary.app.v1.GetFeaturesResponse
+	26, // 71: granary.app.v1.AppService.PreviewEvent:output_type -> granary.app.v1.PreviewEventResponse
+	28, // 72: granary.app.v1.AppService.DeleteEntity:output_type -> granary.app.v1.DeleteEntityResponse
+	35, // 73: granary.app.v1.AppService.PreviewDeletion:output_type -> granary.app.v1.PreviewDeletionResponse
+	30, // 74: granary.app.v1.AppService.ListErasures:output_type -> granary.app.v1.ListErasuresResponse
+	61, // 75: granary.app.v1.AppService.ExplainDecision:output_type -> granary.app.v1.ExplainDecisionResponse
+	62, // 76: granary.app.v1.AppService.ChangeLists:output_type -> granary.app.v1.ChangeListsResponse
+	63, // 77: granary.app.v1.AppService.GetLists:output_type -> granary.app.v1.GetListsResponse
+	64, // 78: granary.app.v1.AppService.EditList:output_type -> granary.app.v1.EditListResponse
+	65, // 79: granary.app.v1.AppService.ReplaceList:output_type -> granary.app.v1.ReplaceListResponse
+	66, // 80: granary.app.v1.AppService.GetListRows:output_type -> granary.app.v1.GetListRowsResponse
+	67, // 81: granary.app.v1.AppService.Rank:output_type -> granary.app.v1.RankResponse
+	60, // [60:82] is the sub-list for method output_type
+	38, // [38:60] is the sub-list for method input_type
+	38, // [38:38] is the sub-list for extension type_name
+	38, // [38:38] is the sub-list for extension extendee
+	0,  // [0:38] is the sub-list for field type_name
 }
 
 func init() { file_granary_app_v1_app_proto_init() }
@@ -3194,7 +3512,7 @@ func file_granary_app_v1_app_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_app_v1_app_proto_rawDesc), len(file_granary_app_v1_app_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   37,
+			NumMessages:   41,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -33,6 +33,7 @@ const (
 	AppService_PreviewEvent_FullMethodName    = "/granary.app.v1.AppService/PreviewEvent"
 	AppService_DeleteEntity_FullMethodName    = "/granary.app.v1.AppService/DeleteEntity"
 	AppService_PreviewDeletion_FullMethodName = "/granary.app.v1.AppService/PreviewDeletion"
+	AppService_ListErasures_FullMethodName    = "/granary.app.v1.AppService/ListErasures"
 	AppService_ExplainDecision_FullMethodName = "/granary.app.v1.AppService/ExplainDecision"
 	AppService_ChangeLists_FullMethodName     = "/granary.app.v1.AppService/ChangeLists"
 	AppService_GetLists_FullMethodName        = "/granary.app.v1.AppService/GetLists"
@@ -72,10 +73,12 @@ type AppServiceClient interface {
 	GetFeatures(ctx context.Context, in *GetFeaturesRequest, opts ...grpc.CallOption) (*GetFeaturesResponse, error)
 	// PreviewEvent returns the features and derived values for an event, without storing it.
 	PreviewEvent(ctx context.Context, in *PreviewEventRequest, opts ...grpc.CallOption) (*PreviewEventResponse, error)
-	// DeleteEntity deletes one key of an entity, with the events that it owns.
+	// DeleteEntity erases one key of an entity from the app. It fails with ERASURE_INCOMPLETE if something keeps the key.
 	DeleteEntity(ctx context.Context, in *DeleteEntityRequest, opts ...grpc.CallOption) (*DeleteEntityResponse, error)
 	// PreviewDeletion returns what DeleteEntity would, and deletes nothing.
 	PreviewDeletion(ctx context.Context, in *PreviewDeletionRequest, opts ...grpc.CallOption) (*PreviewDeletionResponse, error)
+	// ListErasures returns the deletions of keys that are running, were interrupted or have failed.
+	ListErasures(ctx context.Context, in *ListErasuresRequest, opts ...grpc.CallOption) (*ListErasuresResponse, error)
 	// ExplainDecision returns a past decision with its event, rules and labels.
 	ExplainDecision(ctx context.Context, in *ExplainDecisionRequest, opts ...grpc.CallOption) (*ExplainDecisionResponse, error)
 	// ChangeLists blocks, allows or unlists keys. It returns once every node uses the change.
@@ -243,6 +246,16 @@ func (c *appServiceClient) PreviewDeletion(ctx context.Context, in *PreviewDelet
 	return out, nil
 }
 
+func (c *appServiceClient) ListErasures(ctx context.Context, in *ListErasuresRequest, opts ...grpc.CallOption) (*ListErasuresResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListErasuresResponse)
+	err := c.cc.Invoke(ctx, AppService_ListErasures_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *appServiceClient) ExplainDecision(ctx context.Context, in *ExplainDecisionRequest, opts ...grpc.CallOption) (*ExplainDecisionResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ExplainDecisionResponse)
@@ -343,10 +356,12 @@ type AppServiceServer interface {
 	GetFeatures(context.Context, *GetFeaturesRequest) (*GetFeaturesResponse, error)
 	// PreviewEvent returns the features and derived values for an event, without storing it.
 	PreviewEvent(context.Context, *PreviewEventRequest) (*PreviewEventResponse, error)
-	// DeleteEntity deletes one key of an entity, with the events that it owns.
+	// DeleteEntity erases one key of an entity from the app. It fails with ERASURE_INCOMPLETE if something keeps the key.
 	DeleteEntity(context.Context, *DeleteEntityRequest) (*DeleteEntityResponse, error)
 	// PreviewDeletion returns what DeleteEntity would, and deletes nothing.
 	PreviewDeletion(context.Context, *PreviewDeletionRequest) (*PreviewDeletionResponse, error)
+	// ListErasures returns the deletions of keys that are running, were interrupted or have failed.
+	ListErasures(context.Context, *ListErasuresRequest) (*ListErasuresResponse, error)
 	// ExplainDecision returns a past decision with its event, rules and labels.
 	ExplainDecision(context.Context, *ExplainDecisionRequest) (*ExplainDecisionResponse, error)
 	// ChangeLists blocks, allows or unlists keys. It returns once every node uses the change.
@@ -412,6 +427,9 @@ func (UnimplementedAppServiceServer) DeleteEntity(context.Context, *DeleteEntity
 }
 func (UnimplementedAppServiceServer) PreviewDeletion(context.Context, *PreviewDeletionRequest) (*PreviewDeletionResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method PreviewDeletion not implemented")
+}
+func (UnimplementedAppServiceServer) ListErasures(context.Context, *ListErasuresRequest) (*ListErasuresResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListErasures not implemented")
 }
 func (UnimplementedAppServiceServer) ExplainDecision(context.Context, *ExplainDecisionRequest) (*ExplainDecisionResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ExplainDecision not implemented")
@@ -696,6 +714,24 @@ func _AppService_PreviewDeletion_Handler(srv interface{}, ctx context.Context, d
 	return interceptor(ctx, in, info, handler)
 }
 
+func _AppService_ListErasures_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListErasuresRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AppServiceServer).ListErasures(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AppService_ListErasures_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AppServiceServer).ListErasures(ctx, req.(*ListErasuresRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _AppService_ExplainDecision_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ExplainDecisionRequest)
 	if err := dec(in); err != nil {
@@ -880,6 +916,10 @@ var AppService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "PreviewDeletion",
 			Handler:    _AppService_PreviewDeletion_Handler,
+		},
+		{
+			MethodName: "ListErasures",
+			Handler:    _AppService_ListErasures_Handler,
 		},
 		{
 			MethodName: "ExplainDecision",

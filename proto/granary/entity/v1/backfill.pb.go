@@ -458,7 +458,11 @@ type Deletion struct {
 	// The hash of the entity's grain key.
 	Hash uint64 `protobuf:"fixed64,1,opt,name=hash,proto3" json:"hash,omitempty"`
 	// For a part, the seq of the deletion's record. The marker that ends a deletion has the seq of its first.
-	Seq           uint64 `protobuf:"varint,2,opt,name=seq,proto3" json:"seq,omitempty"`
+	Seq uint64 `protobuf:"varint,2,opt,name=seq,proto3" json:"seq,omitempty"`
+	// In granary.deletions/APP/erasures, which has one record for each DeleteEntity: the entity as the request named it.
+	Entity string `protobuf:"bytes,3,opt,name=entity,proto3" json:"entity,omitempty"`
+	// There, as in that request.
+	WithOwners    bool `protobuf:"varint,4,opt,name=with_owners,json=withOwners,proto3" json:"with_owners,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -507,12 +511,26 @@ func (x *Deletion) GetSeq() uint64 {
 	return 0
 }
 
-// KeptEvents names events that a deletion has left, and that a repeated one could not find by the key.
+func (x *Deletion) GetEntity() string {
+	if x != nil {
+		return x.Entity
+	}
+	return ""
+}
+
+func (x *Deletion) GetWithOwners() bool {
+	if x != nil {
+		return x.WithOwners
+	}
+	return false
+}
+
+// KeptEvents names what a deletion has left, and what a later one could not find by the key.
 type KeptEvents struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Their type.
+	// The prefix of some grain keys. Up to 0.8.0, it may also be a type of event, or the prefix of actors' grains.
 	Type string `protobuf:"bytes,1,opt,name=type,proto3" json:"type,omitempty"`
-	// For each, a hash of its owner, seq and journal time.
+	// The hash of each grain key, or that of an event's owner, seq and journal time.
 	Hashes        []uint64 `protobuf:"fixed64,2,rep,packed,name=hashes,proto3" json:"hashes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -686,10 +704,13 @@ const file_granary_entity_v1_backfill_proto_rawDesc = "" +
 	"\acutoffs\x18\f \x03(\v2\x19.granary.entity.v1.CutoffR\acutoffs\"H\n" +
 	"\aOpening\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12+\n" +
-	"\x04open\x18\x02 \x01(\v2\x17.granary.entity.v1.OpenR\x04open\"0\n" +
+	"\x04open\x18\x02 \x01(\v2\x17.granary.entity.v1.OpenR\x04open\"i\n" +
 	"\bDeletion\x12\x12\n" +
 	"\x04hash\x18\x01 \x01(\x06R\x04hash\x12\x10\n" +
-	"\x03seq\x18\x02 \x01(\x04R\x03seq\"8\n" +
+	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x16\n" +
+	"\x06entity\x18\x03 \x01(\tR\x06entity\x12\x1f\n" +
+	"\vwith_owners\x18\x04 \x01(\bR\n" +
+	"withOwners\"8\n" +
 	"\n" +
 	"KeptEvents\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x16\n" +

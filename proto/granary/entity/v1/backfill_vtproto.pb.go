@@ -396,6 +396,19 @@ func (m *Deletion) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.WithOwners {
+		i--
+		dAtA[i] = 1
+		i--
+		dAtA[i] = 0x20
+	}
+	if len(m.Entity) > 0 {
+		i -= len(m.Entity)
+		copy(dAtA[i:], m.Entity)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.Entity)))
+		i--
+		dAtA[i] = 0x1a
+	}
 	if m.Seq != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Seq))
 		i--
@@ -684,6 +697,13 @@ func (m *Deletion) SizeVT() (n int) {
 	}
 	if m.Seq != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.Seq))
+	}
+	l = len(m.Entity)
+	if l > 0 {
+		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if m.WithOwners {
+		n += 2
 	}
 	n += len(m.unknownFields)
 	return n
@@ -1088,6 +1108,18 @@ func (m *Deletion) UnmarshalVT(dAtA []byte) (err error) {
 			if m.Seq, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Seq"); err != nil {
 				return err
 			}
+		case 3:
+			if m.Entity, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Entity"); err != nil {
+				return err
+			}
+		case 4:
+			var v int
+			var varint uint64
+			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "WithOwners"); err != nil {
+				return err
+			}
+			v = int(varint)
+			m.WithOwners = bool(v != 0)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1567,6 +1599,18 @@ func (m *Deletion) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			if m.Seq, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Seq"); err != nil {
 				return err
 			}
+		case 3:
+			if m.Entity, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Entity"); err != nil {
+				return err
+			}
+		case 4:
+			var v int
+			var varint uint64
+			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "WithOwners"); err != nil {
+				return err
+			}
+			v = int(varint)
+			m.WithOwners = bool(v != 0)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err

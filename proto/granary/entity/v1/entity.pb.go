@@ -938,7 +938,9 @@ type Event struct {
 	// If an actor has sent it or its parent, the id of that chain of calls.
 	Chain uint64 `protobuf:"fixed64,20,opt,name=chain,proto3" json:"chain,omitempty"`
 	// Set if an actor has sent it.
-	Sender        *Sender `protobuf:"bytes,21,opt,name=sender,proto3" json:"sender,omitempty"`
+	Sender *Sender `protobuf:"bytes,21,opt,name=sender,proto3" json:"sender,omitempty"`
+	// Set if erasures have removed keys from its JSON.
+	Redacted      *Redacted `protobuf:"bytes,30,opt,name=redacted,proto3" json:"redacted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1113,6 +1115,132 @@ func (x *Event) GetSender() *Sender {
 	return nil
 }
 
+func (x *Event) GetRedacted() *Redacted {
+	if x != nil {
+		return x.Redacted
+	}
+	return nil
+}
+
+// Redacted is what an event keeps of the keys that it has lost.
+type Redacted struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// One for each erasure.
+	Keys []*ErasedKey `protobuf:"bytes,1,rep,name=keys,proto3" json:"keys,omitempty"`
+	// The samples that it gave before the first of those, which its JSON may no longer give. A copy of the event has none.
+	Counted []*Delivery `protobuf:"bytes,2,rep,name=counted,proto3" json:"counted,omitempty"`
+	// If not 0, counted covers the series that were added up to this apply time.
+	Applied       int64 `protobuf:"varint,3,opt,name=applied,proto3" json:"applied,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Redacted) Reset() {
+	*x = Redacted{}
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Redacted) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Redacted) ProtoMessage() {}
+
+func (x *Redacted) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Redacted.ProtoReflect.Descriptor instead.
+func (*Redacted) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *Redacted) GetKeys() []*ErasedKey {
+	if x != nil {
+		return x.Keys
+	}
+	return nil
+}
+
+func (x *Redacted) GetCounted() []*Delivery {
+	if x != nil {
+		return x.Counted
+	}
+	return nil
+}
+
+func (x *Redacted) GetApplied() int64 {
+	if x != nil {
+		return x.Applied
+	}
+	return 0
+}
+
+// ErasedKey stands for a key that must not be stored.
+type ErasedKey struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The name of its entity in grain keys.
+	Entity string `protobuf:"bytes,1,opt,name=entity,proto3" json:"entity,omitempty"`
+	// The hash of its grain key.
+	Hash          uint64 `protobuf:"fixed64,2,opt,name=hash,proto3" json:"hash,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ErasedKey) Reset() {
+	*x = ErasedKey{}
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ErasedKey) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ErasedKey) ProtoMessage() {}
+
+func (x *ErasedKey) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ErasedKey.ProtoReflect.Descriptor instead.
+func (*ErasedKey) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *ErasedKey) GetEntity() string {
+	if x != nil {
+		return x.Entity
+	}
+	return ""
+}
+
+func (x *ErasedKey) GetHash() uint64 {
+	if x != nil {
+		return x.Hash
+	}
+	return 0
+}
+
 // Sender is the actor that has sent an event.
 type Sender struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1128,7 +1256,7 @@ type Sender struct {
 
 func (x *Sender) Reset() {
 	*x = Sender{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[7]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1140,7 +1268,7 @@ func (x *Sender) String() string {
 func (*Sender) ProtoMessage() {}
 
 func (x *Sender) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[7]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1153,7 +1281,7 @@ func (x *Sender) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sender.ProtoReflect.Descriptor instead.
 func (*Sender) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{7}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Sender) GetActor() string {
@@ -1195,7 +1323,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[8]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1207,7 +1335,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[8]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1220,7 +1348,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{8}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Attempt) GetNonce() uint64 {
@@ -1268,7 +1396,7 @@ type Line struct {
 
 func (x *Line) Reset() {
 	*x = Line{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[9]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1280,7 +1408,7 @@ func (x *Line) String() string {
 func (*Line) ProtoMessage() {}
 
 func (x *Line) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[9]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1293,7 +1421,7 @@ func (x *Line) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Line.ProtoReflect.Descriptor instead.
 func (*Line) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{9}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Line) GetSeq() uint64 {
@@ -1339,7 +1467,7 @@ type Lines struct {
 
 func (x *Lines) Reset() {
 	*x = Lines{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[10]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1351,7 +1479,7 @@ func (x *Lines) String() string {
 func (*Lines) ProtoMessage() {}
 
 func (x *Lines) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[10]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1364,7 +1492,7 @@ func (x *Lines) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lines.ProtoReflect.Descriptor instead.
 func (*Lines) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{10}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Lines) GetShared() *Event {
@@ -1403,7 +1531,7 @@ type Prefetched struct {
 
 func (x *Prefetched) Reset() {
 	*x = Prefetched{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[11]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1415,7 +1543,7 @@ func (x *Prefetched) String() string {
 func (*Prefetched) ProtoMessage() {}
 
 func (x *Prefetched) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[11]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1428,7 +1556,7 @@ func (x *Prefetched) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Prefetched.ProtoReflect.Descriptor instead.
 func (*Prefetched) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{11}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Prefetched) GetStamp() uint64 {
@@ -1501,7 +1629,7 @@ type Label struct {
 
 func (x *Label) Reset() {
 	*x = Label{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[12]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1513,7 +1641,7 @@ func (x *Label) String() string {
 func (*Label) ProtoMessage() {}
 
 func (x *Label) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[12]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1526,7 +1654,7 @@ func (x *Label) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Label.ProtoReflect.Descriptor instead.
 func (*Label) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{12}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Label) GetId() uint32 {
@@ -1686,7 +1814,7 @@ type Adjustment struct {
 
 func (x *Adjustment) Reset() {
 	*x = Adjustment{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[13]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1698,7 +1826,7 @@ func (x *Adjustment) String() string {
 func (*Adjustment) ProtoMessage() {}
 
 func (x *Adjustment) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[13]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1711,7 +1839,7 @@ func (x *Adjustment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Adjustment.ProtoReflect.Descriptor instead.
 func (*Adjustment) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{13}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Adjustment) GetTime() int64 {
@@ -1765,7 +1893,7 @@ type Adjustments struct {
 
 func (x *Adjustments) Reset() {
 	*x = Adjustments{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[14]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1777,7 +1905,7 @@ func (x *Adjustments) String() string {
 func (*Adjustments) ProtoMessage() {}
 
 func (x *Adjustments) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[14]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1790,7 +1918,7 @@ func (x *Adjustments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Adjustments.ProtoReflect.Descriptor instead.
 func (*Adjustments) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{14}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Adjustments) GetLabel() uint32 {
@@ -1857,7 +1985,7 @@ type RowLabel struct {
 
 func (x *RowLabel) Reset() {
 	*x = RowLabel{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[15]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1869,7 +1997,7 @@ func (x *RowLabel) String() string {
 func (*RowLabel) ProtoMessage() {}
 
 func (x *RowLabel) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[15]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1882,7 +2010,7 @@ func (x *RowLabel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RowLabel.ProtoReflect.Descriptor instead.
 func (*RowLabel) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{15}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RowLabel) GetId() uint32 {
@@ -1936,7 +2064,7 @@ type Mark struct {
 
 func (x *Mark) Reset() {
 	*x = Mark{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[16]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1948,7 +2076,7 @@ func (x *Mark) String() string {
 func (*Mark) ProtoMessage() {}
 
 func (x *Mark) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[16]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1961,7 +2089,7 @@ func (x *Mark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mark.ProtoReflect.Descriptor instead.
 func (*Mark) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{16}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Mark) GetLabel() *Label {
@@ -2047,7 +2175,7 @@ type Labelling struct {
 
 func (x *Labelling) Reset() {
 	*x = Labelling{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[17]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2059,7 +2187,7 @@ func (x *Labelling) String() string {
 func (*Labelling) ProtoMessage() {}
 
 func (x *Labelling) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[17]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2072,7 +2200,7 @@ func (x *Labelling) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Labelling.ProtoReflect.Descriptor instead.
 func (*Labelling) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{17}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Labelling) GetKey() string {
@@ -2118,7 +2246,7 @@ type Expected struct {
 
 func (x *Expected) Reset() {
 	*x = Expected{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[18]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2130,7 +2258,7 @@ func (x *Expected) String() string {
 func (*Expected) ProtoMessage() {}
 
 func (x *Expected) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[18]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2143,7 +2271,7 @@ func (x *Expected) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Expected.ProtoReflect.Descriptor instead.
 func (*Expected) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{18}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Expected) GetLabel() uint32 {
@@ -2229,7 +2357,7 @@ type Judgment struct {
 
 func (x *Judgment) Reset() {
 	*x = Judgment{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[19]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2241,7 +2369,7 @@ func (x *Judgment) String() string {
 func (*Judgment) ProtoMessage() {}
 
 func (x *Judgment) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[19]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2254,7 +2382,7 @@ func (x *Judgment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Judgment.ProtoReflect.Descriptor instead.
 func (*Judgment) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{19}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Judgment) GetDecision() *v1.Decision {
@@ -2332,7 +2460,7 @@ type Routing struct {
 
 func (x *Routing) Reset() {
 	*x = Routing{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[20]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2344,7 +2472,7 @@ func (x *Routing) String() string {
 func (*Routing) ProtoMessage() {}
 
 func (x *Routing) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[20]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2357,7 +2485,7 @@ func (x *Routing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Routing.ProtoReflect.Descriptor instead.
 func (*Routing) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{20}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Routing) GetApplied() int64 {
@@ -2550,7 +2678,7 @@ type Notice struct {
 
 func (x *Notice) Reset() {
 	*x = Notice{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[21]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2562,7 +2690,7 @@ func (x *Notice) String() string {
 func (*Notice) ProtoMessage() {}
 
 func (x *Notice) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[21]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2575,7 +2703,7 @@ func (x *Notice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notice.ProtoReflect.Descriptor instead.
 func (*Notice) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{21}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Notice) GetActors() []string {
@@ -2624,7 +2752,7 @@ type Flag struct {
 
 func (x *Flag) Reset() {
 	*x = Flag{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[22]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2636,7 +2764,7 @@ func (x *Flag) String() string {
 func (*Flag) ProtoMessage() {}
 
 func (x *Flag) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[22]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2649,7 +2777,7 @@ func (x *Flag) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flag.ProtoReflect.Descriptor instead.
 func (*Flag) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{22}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Flag) GetReview() string {
@@ -2721,7 +2849,7 @@ type NewLayout struct {
 
 func (x *NewLayout) Reset() {
 	*x = NewLayout{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[23]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2733,7 +2861,7 @@ func (x *NewLayout) String() string {
 func (*NewLayout) ProtoMessage() {}
 
 func (x *NewLayout) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[23]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2746,7 +2874,7 @@ func (x *NewLayout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NewLayout.ProtoReflect.Descriptor instead.
 func (*NewLayout) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{23}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *NewLayout) GetLayout() []byte {
@@ -2778,7 +2906,7 @@ type Stored struct {
 
 func (x *Stored) Reset() {
 	*x = Stored{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[24]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2790,7 +2918,7 @@ func (x *Stored) String() string {
 func (*Stored) ProtoMessage() {}
 
 func (x *Stored) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[24]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2803,7 +2931,7 @@ func (x *Stored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stored.ProtoReflect.Descriptor instead.
 func (*Stored) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{24}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Stored) GetJudgment() *Judgment {
@@ -2854,7 +2982,7 @@ type Recheck struct {
 
 func (x *Recheck) Reset() {
 	*x = Recheck{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[25]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2866,7 +2994,7 @@ func (x *Recheck) String() string {
 func (*Recheck) ProtoMessage() {}
 
 func (x *Recheck) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[25]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2879,7 +3007,7 @@ func (x *Recheck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recheck.ProtoReflect.Descriptor instead.
 func (*Recheck) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{25}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Recheck) GetEvent() *Event {
@@ -2956,7 +3084,7 @@ type RecheckDue struct {
 
 func (x *RecheckDue) Reset() {
 	*x = RecheckDue{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[26]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2968,7 +3096,7 @@ func (x *RecheckDue) String() string {
 func (*RecheckDue) ProtoMessage() {}
 
 func (x *RecheckDue) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[26]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2981,7 +3109,7 @@ func (x *RecheckDue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecheckDue.ProtoReflect.Descriptor instead.
 func (*RecheckDue) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{26}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *RecheckDue) GetRecheck() *Recheck {
@@ -3013,7 +3141,7 @@ type Update struct {
 
 func (x *Update) Reset() {
 	*x = Update{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[27]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3025,7 +3153,7 @@ func (x *Update) String() string {
 func (*Update) ProtoMessage() {}
 
 func (x *Update) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[27]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3038,7 +3166,7 @@ func (x *Update) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Update.ProtoReflect.Descriptor instead.
 func (*Update) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{27}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Update) GetSamples() []byte {
@@ -3100,7 +3228,7 @@ type Retract struct {
 
 func (x *Retract) Reset() {
 	*x = Retract{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[28]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3112,7 +3240,7 @@ func (x *Retract) String() string {
 func (*Retract) ProtoMessage() {}
 
 func (x *Retract) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[28]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3125,7 +3253,7 @@ func (x *Retract) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retract.ProtoReflect.Descriptor instead.
 func (*Retract) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{28}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Retract) GetBorn() int64 {
@@ -3167,7 +3295,7 @@ type Forget struct {
 
 func (x *Forget) Reset() {
 	*x = Forget{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[29]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3179,7 +3307,7 @@ func (x *Forget) String() string {
 func (*Forget) ProtoMessage() {}
 
 func (x *Forget) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[29]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3192,7 +3320,7 @@ func (x *Forget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forget.ProtoReflect.Descriptor instead.
 func (*Forget) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{29}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Forget) GetSamples() []byte {
@@ -3229,7 +3357,7 @@ type EvaluateRequest struct {
 
 func (x *EvaluateRequest) Reset() {
 	*x = EvaluateRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[30]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3241,7 +3369,7 @@ func (x *EvaluateRequest) String() string {
 func (*EvaluateRequest) ProtoMessage() {}
 
 func (x *EvaluateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[30]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3254,7 +3382,7 @@ func (x *EvaluateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvaluateRequest.ProtoReflect.Descriptor instead.
 func (*EvaluateRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{30}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *EvaluateRequest) GetQueries() []*Query {
@@ -3343,7 +3471,7 @@ type EvaluateResponse struct {
 
 func (x *EvaluateResponse) Reset() {
 	*x = EvaluateResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[31]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3355,7 +3483,7 @@ func (x *EvaluateResponse) String() string {
 func (*EvaluateResponse) ProtoMessage() {}
 
 func (x *EvaluateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[31]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3368,7 +3496,7 @@ func (x *EvaluateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvaluateResponse.ProtoReflect.Descriptor instead.
 func (*EvaluateResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{31}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *EvaluateResponse) GetValues() []byte {
@@ -3433,7 +3561,7 @@ type BypassRequest struct {
 
 func (x *BypassRequest) Reset() {
 	*x = BypassRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[32]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3445,7 +3573,7 @@ func (x *BypassRequest) String() string {
 func (*BypassRequest) ProtoMessage() {}
 
 func (x *BypassRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[32]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3458,7 +3586,7 @@ func (x *BypassRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BypassRequest.ProtoReflect.Descriptor instead.
 func (*BypassRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{32}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *BypassRequest) GetKeys() []string {
@@ -3486,7 +3614,7 @@ type BypassResponse struct {
 
 func (x *BypassResponse) Reset() {
 	*x = BypassResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[33]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3498,7 +3626,7 @@ func (x *BypassResponse) String() string {
 func (*BypassResponse) ProtoMessage() {}
 
 func (x *BypassResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[33]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3511,7 +3639,7 @@ func (x *BypassResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BypassResponse.ProtoReflect.Descriptor instead.
 func (*BypassResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{33}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *BypassResponse) GetHolding() bool {
@@ -3534,7 +3662,7 @@ type Delivery struct {
 
 func (x *Delivery) Reset() {
 	*x = Delivery{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[34]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3546,7 +3674,7 @@ func (x *Delivery) String() string {
 func (*Delivery) ProtoMessage() {}
 
 func (x *Delivery) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[34]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3559,7 +3687,7 @@ func (x *Delivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivery.ProtoReflect.Descriptor instead.
 func (*Delivery) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{34}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Delivery) GetKey() string {
@@ -3593,7 +3721,7 @@ type Combined struct {
 
 func (x *Combined) Reset() {
 	*x = Combined{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[35]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3605,7 +3733,7 @@ func (x *Combined) String() string {
 func (*Combined) ProtoMessage() {}
 
 func (x *Combined) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[35]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3618,7 +3746,7 @@ func (x *Combined) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Combined.ProtoReflect.Descriptor instead.
 func (*Combined) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{35}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Combined) GetKey() string {
@@ -3662,7 +3790,7 @@ type Combiner struct {
 
 func (x *Combiner) Reset() {
 	*x = Combiner{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[36]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3674,7 +3802,7 @@ func (x *Combiner) String() string {
 func (*Combiner) ProtoMessage() {}
 
 func (x *Combiner) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[36]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3687,7 +3815,7 @@ func (x *Combiner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Combiner.ProtoReflect.Descriptor instead.
 func (*Combiner) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{36}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Combiner) GetPending() []*Combined {
@@ -3713,7 +3841,7 @@ type Flush struct {
 
 func (x *Flush) Reset() {
 	*x = Flush{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[37]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3725,7 +3853,7 @@ func (x *Flush) String() string {
 func (*Flush) ProtoMessage() {}
 
 func (x *Flush) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[37]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3738,7 +3866,7 @@ func (x *Flush) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flush.ProtoReflect.Descriptor instead.
 func (*Flush) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{37}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{39}
 }
 
 // Query is a feature with its series.
@@ -3784,7 +3912,7 @@ type Query struct {
 
 func (x *Query) Reset() {
 	*x = Query{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[38]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3796,7 +3924,7 @@ func (x *Query) String() string {
 func (*Query) ProtoMessage() {}
 
 func (x *Query) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[38]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3809,7 +3937,7 @@ func (x *Query) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Query.ProtoReflect.Descriptor instead.
 func (*Query) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{38}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Query) GetSeries() uint32 {
@@ -3950,7 +4078,7 @@ type ReadRequest struct {
 
 func (x *ReadRequest) Reset() {
 	*x = ReadRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[39]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3962,7 +4090,7 @@ func (x *ReadRequest) String() string {
 func (*ReadRequest) ProtoMessage() {}
 
 func (x *ReadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[39]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3975,7 +4103,7 @@ func (x *ReadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadRequest.ProtoReflect.Descriptor instead.
 func (*ReadRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{39}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ReadRequest) GetKeys() []string {
@@ -4030,7 +4158,7 @@ type ReadResponse struct {
 
 func (x *ReadResponse) Reset() {
 	*x = ReadResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[40]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4042,7 +4170,7 @@ func (x *ReadResponse) String() string {
 func (*ReadResponse) ProtoMessage() {}
 
 func (x *ReadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[40]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4055,7 +4183,7 @@ func (x *ReadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadResponse.ProtoReflect.Descriptor instead.
 func (*ReadResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{40}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ReadResponse) GetRows() []*v1.FeatureRow {
@@ -4099,7 +4227,7 @@ type InspectRequest struct {
 
 func (x *InspectRequest) Reset() {
 	*x = InspectRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[41]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4111,7 +4239,7 @@ func (x *InspectRequest) String() string {
 func (*InspectRequest) ProtoMessage() {}
 
 func (x *InspectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[41]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4124,7 +4252,7 @@ func (x *InspectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectRequest.ProtoReflect.Descriptor instead.
 func (*InspectRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{41}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *InspectRequest) GetKeys() []string {
@@ -4156,7 +4284,7 @@ type InspectResponse struct {
 
 func (x *InspectResponse) Reset() {
 	*x = InspectResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[42]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4168,7 +4296,7 @@ func (x *InspectResponse) String() string {
 func (*InspectResponse) ProtoMessage() {}
 
 func (x *InspectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[42]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4181,7 +4309,7 @@ func (x *InspectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectResponse.ProtoReflect.Descriptor instead.
 func (*InspectResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{42}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *InspectResponse) GetEntities() []*Entity {
@@ -4216,7 +4344,7 @@ type SentRequest struct {
 
 func (x *SentRequest) Reset() {
 	*x = SentRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[43]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4228,7 +4356,7 @@ func (x *SentRequest) String() string {
 func (*SentRequest) ProtoMessage() {}
 
 func (x *SentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[43]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4241,7 +4369,7 @@ func (x *SentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SentRequest.ProtoReflect.Descriptor instead.
 func (*SentRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{43}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *SentRequest) GetIgnored() []uint64 {
@@ -4264,7 +4392,7 @@ type SentResponse struct {
 
 func (x *SentResponse) Reset() {
 	*x = SentResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[44]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4276,7 +4404,7 @@ func (x *SentResponse) String() string {
 func (*SentResponse) ProtoMessage() {}
 
 func (x *SentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[44]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4289,7 +4417,7 @@ func (x *SentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SentResponse.ProtoReflect.Descriptor instead.
 func (*SentResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{44}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *SentResponse) GetApplied() uint64 {
@@ -4325,7 +4453,7 @@ type Ranked struct {
 
 func (x *Ranked) Reset() {
 	*x = Ranked{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[45]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4337,7 +4465,7 @@ func (x *Ranked) String() string {
 func (*Ranked) ProtoMessage() {}
 
 func (x *Ranked) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[45]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4350,7 +4478,7 @@ func (x *Ranked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ranked.ProtoReflect.Descriptor instead.
 func (*Ranked) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{45}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Ranked) GetRanking() *v1.Ranking {
@@ -4407,7 +4535,7 @@ type Assignment struct {
 
 func (x *Assignment) Reset() {
 	*x = Assignment{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[46]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4419,7 +4547,7 @@ func (x *Assignment) String() string {
 func (*Assignment) ProtoMessage() {}
 
 func (x *Assignment) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[46]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4432,7 +4560,7 @@ func (x *Assignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assignment.ProtoReflect.Descriptor instead.
 func (*Assignment) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{46}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Assignment) GetExperiment() uint64 {
@@ -4489,7 +4617,7 @@ type CopyRequest struct {
 
 func (x *CopyRequest) Reset() {
 	*x = CopyRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[47]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4501,7 +4629,7 @@ func (x *CopyRequest) String() string {
 func (*CopyRequest) ProtoMessage() {}
 
 func (x *CopyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[47]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4514,7 +4642,7 @@ func (x *CopyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRequest.ProtoReflect.Descriptor instead.
 func (*CopyRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{47}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *CopyRequest) GetKeys() []string {
@@ -4563,7 +4691,7 @@ type CopyResponse struct {
 
 func (x *CopyResponse) Reset() {
 	*x = CopyResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[48]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4575,7 +4703,7 @@ func (x *CopyResponse) String() string {
 func (*CopyResponse) ProtoMessage() {}
 
 func (x *CopyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[48]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4588,7 +4716,7 @@ func (x *CopyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyResponse.ProtoReflect.Descriptor instead.
 func (*CopyResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{48}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *CopyResponse) GetValues() []byte {
@@ -4687,7 +4815,7 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\x05timed\x18\x05 \x01(\x03R\x05timed\x12\x18\n" +
 	"\auntimed\x18\x06 \x01(\x03R\auntimed\x12\x16\n" +
 	"\x06joined\x18\a \x01(\x04R\x06joined\x12\x12\n" +
-	"\x04left\x18\b \x01(\x04R\x04left\"\xe9\x05\n" +
+	"\x04left\x18\b \x01(\x04R\x04left\"\xa2\x06\n" +
 	"\x05Event\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x12\n" +
 	"\x04json\x18\x02 \x01(\tR\x04json\x12\x18\n" +
@@ -4713,7 +4841,15 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\n" +
 	"for_actors\x18\x13 \x01(\bR\tforActors\x12\x14\n" +
 	"\x05chain\x18\x14 \x01(\x06R\x05chain\x121\n" +
-	"\x06sender\x18\x15 \x01(\v2\x19.granary.entity.v1.SenderR\x06sender\"J\n" +
+	"\x06sender\x18\x15 \x01(\v2\x19.granary.entity.v1.SenderR\x06sender\x127\n" +
+	"\bredacted\x18\x1e \x01(\v2\x1b.granary.entity.v1.RedactedR\bredacted\"\x8d\x01\n" +
+	"\bRedacted\x120\n" +
+	"\x04keys\x18\x01 \x03(\v2\x1c.granary.entity.v1.ErasedKeyR\x04keys\x125\n" +
+	"\acounted\x18\x02 \x03(\v2\x1b.granary.entity.v1.DeliveryR\acounted\x12\x18\n" +
+	"\aapplied\x18\x03 \x01(\x03R\aapplied\"7\n" +
+	"\tErasedKey\x12\x16\n" +
+	"\x06entity\x18\x01 \x01(\tR\x06entity\x12\x12\n" +
+	"\x04hash\x18\x02 \x01(\x06R\x04hash\"J\n" +
 	"\x06Sender\x12\x14\n" +
 	"\x05actor\x18\x01 \x01(\tR\x05actor\x12\x14\n" +
 	"\x05shard\x18\x02 \x01(\x04R\x05shard\x12\x14\n" +
@@ -5019,7 +5155,7 @@ func file_granary_entity_v1_entity_proto_rawDescGZIP() []byte {
 }
 
 var file_granary_entity_v1_entity_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_granary_entity_v1_entity_proto_msgTypes = make([]protoimpl.MessageInfo, 49)
+var file_granary_entity_v1_entity_proto_msgTypes = make([]protoimpl.MessageInfo, 51)
 var file_granary_entity_v1_entity_proto_goTypes = []any{
 	(Amounts)(0),             // 0: granary.entity.v1.Amounts
 	(*Entity)(nil),           // 1: granary.entity.v1.Entity
@@ -5029,55 +5165,57 @@ var file_granary_entity_v1_entity_proto_goTypes = []any{
 	(*Tile)(nil),             // 5: granary.entity.v1.Tile
 	(*Marks)(nil),            // 6: granary.entity.v1.Marks
 	(*Event)(nil),            // 7: granary.entity.v1.Event
-	(*Sender)(nil),           // 8: granary.entity.v1.Sender
-	(*Attempt)(nil),          // 9: granary.entity.v1.Attempt
-	(*Line)(nil),             // 10: granary.entity.v1.Line
-	(*Lines)(nil),            // 11: granary.entity.v1.Lines
-	(*Prefetched)(nil),       // 12: granary.entity.v1.Prefetched
-	(*Label)(nil),            // 13: granary.entity.v1.Label
-	(*Adjustment)(nil),       // 14: granary.entity.v1.Adjustment
-	(*Adjustments)(nil),      // 15: granary.entity.v1.Adjustments
-	(*RowLabel)(nil),         // 16: granary.entity.v1.RowLabel
-	(*Mark)(nil),             // 17: granary.entity.v1.Mark
-	(*Labelling)(nil),        // 18: granary.entity.v1.Labelling
-	(*Expected)(nil),         // 19: granary.entity.v1.Expected
-	(*Judgment)(nil),         // 20: granary.entity.v1.Judgment
-	(*Routing)(nil),          // 21: granary.entity.v1.Routing
-	(*Notice)(nil),           // 22: granary.entity.v1.Notice
-	(*Flag)(nil),             // 23: granary.entity.v1.Flag
-	(*NewLayout)(nil),        // 24: granary.entity.v1.NewLayout
-	(*Stored)(nil),           // 25: granary.entity.v1.Stored
-	(*Recheck)(nil),          // 26: granary.entity.v1.Recheck
-	(*RecheckDue)(nil),       // 27: granary.entity.v1.RecheckDue
-	(*Update)(nil),           // 28: granary.entity.v1.Update
-	(*Retract)(nil),          // 29: granary.entity.v1.Retract
-	(*Forget)(nil),           // 30: granary.entity.v1.Forget
-	(*EvaluateRequest)(nil),  // 31: granary.entity.v1.EvaluateRequest
-	(*EvaluateResponse)(nil), // 32: granary.entity.v1.EvaluateResponse
-	(*BypassRequest)(nil),    // 33: granary.entity.v1.BypassRequest
-	(*BypassResponse)(nil),   // 34: granary.entity.v1.BypassResponse
-	(*Delivery)(nil),         // 35: granary.entity.v1.Delivery
-	(*Combined)(nil),         // 36: granary.entity.v1.Combined
-	(*Combiner)(nil),         // 37: granary.entity.v1.Combiner
-	(*Flush)(nil),            // 38: granary.entity.v1.Flush
-	(*Query)(nil),            // 39: granary.entity.v1.Query
-	(*ReadRequest)(nil),      // 40: granary.entity.v1.ReadRequest
-	(*ReadResponse)(nil),     // 41: granary.entity.v1.ReadResponse
-	(*InspectRequest)(nil),   // 42: granary.entity.v1.InspectRequest
-	(*InspectResponse)(nil),  // 43: granary.entity.v1.InspectResponse
-	(*SentRequest)(nil),      // 44: granary.entity.v1.SentRequest
-	(*SentResponse)(nil),     // 45: granary.entity.v1.SentResponse
-	(*Ranked)(nil),           // 46: granary.entity.v1.Ranked
-	(*Assignment)(nil),       // 47: granary.entity.v1.Assignment
-	(*CopyRequest)(nil),      // 48: granary.entity.v1.CopyRequest
-	(*CopyResponse)(nil),     // 49: granary.entity.v1.CopyResponse
-	(*TimerCause)(nil),       // 50: granary.entity.v1.TimerCause
-	(*v1.Decision)(nil),      // 51: granary.app.v1.Decision
-	(*TimerSignal)(nil),      // 52: granary.entity.v1.TimerSignal
-	(v1.Aggregate)(0),        // 53: granary.app.v1.Aggregate
-	(v1.Type)(0),             // 54: granary.app.v1.Type
-	(*v1.FeatureRow)(nil),    // 55: granary.app.v1.FeatureRow
-	(*v1.Ranking)(nil),       // 56: granary.app.v1.Ranking
+	(*Redacted)(nil),         // 8: granary.entity.v1.Redacted
+	(*ErasedKey)(nil),        // 9: granary.entity.v1.ErasedKey
+	(*Sender)(nil),           // 10: granary.entity.v1.Sender
+	(*Attempt)(nil),          // 11: granary.entity.v1.Attempt
+	(*Line)(nil),             // 12: granary.entity.v1.Line
+	(*Lines)(nil),            // 13: granary.entity.v1.Lines
+	(*Prefetched)(nil),       // 14: granary.entity.v1.Prefetched
+	(*Label)(nil),            // 15: granary.entity.v1.Label
+	(*Adjustment)(nil),       // 16: granary.entity.v1.Adjustment
+	(*Adjustments)(nil),      // 17: granary.entity.v1.Adjustments
+	(*RowLabel)(nil),         // 18: granary.entity.v1.RowLabel
+	(*Mark)(nil),             // 19: granary.entity.v1.Mark
+	(*Labelling)(nil),        // 20: granary.entity.v1.Labelling
+	(*Expected)(nil),         // 21: granary.entity.v1.Expected
+	(*Judgment)(nil),         // 22: granary.entity.v1.Judgment
+	(*Routing)(nil),          // 23: granary.entity.v1.Routing
+	(*Notice)(nil),           // 24: granary.entity.v1.Notice
+	(*Flag)(nil),             // 25: granary.entity.v1.Flag
+	(*NewLayout)(nil),        // 26: granary.entity.v1.NewLayout
+	(*Stored)(nil),           // 27: granary.entity.v1.Stored
+	(*Recheck)(nil),          // 28: granary.entity.v1.Recheck
+	(*RecheckDue)(nil),       // 29: granary.entity.v1.RecheckDue
+	(*Update)(nil),           // 30: granary.entity.v1.Update
+	(*Retract)(nil),          // 31: granary.entity.v1.Retract
+	(*Forget)(nil),           // 32: granary.entity.v1.Forget
+	(*EvaluateRequest)(nil),  // 33: granary.entity.v1.EvaluateRequest
+	(*EvaluateResponse)(nil), // 34: granary.entity.v1.EvaluateResponse
+	(*BypassRequest)(nil),    // 35: granary.entity.v1.BypassRequest
+	(*BypassResponse)(nil),   // 36: granary.entity.v1.BypassResponse
+	(*Delivery)(nil),         // 37: granary.entity.v1.Delivery
+	(*Combined)(nil),         // 38: granary.entity.v1.Combined
+	(*Combiner)(nil),         // 39: granary.entity.v1.Combiner
+	(*Flush)(nil),            // 40: granary.entity.v1.Flush
+	(*Query)(nil),            // 41: granary.entity.v1.Query
+	(*ReadRequest)(nil),      // 42: granary.entity.v1.ReadRequest
+	(*ReadResponse)(nil),     // 43: granary.entity.v1.ReadResponse
+	(*InspectRequest)(nil),   // 44: granary.entity.v1.InspectRequest
+	(*InspectResponse)(nil),  // 45: granary.entity.v1.InspectResponse
+	(*SentRequest)(nil),      // 46: granary.entity.v1.SentRequest
+	(*SentResponse)(nil),     // 47: granary.entity.v1.SentResponse
+	(*Ranked)(nil),           // 48: granary.entity.v1.Ranked
+	(*Assignment)(nil),       // 49: granary.entity.v1.Assignment
+	(*CopyRequest)(nil),      // 50: granary.entity.v1.CopyRequest
+	(*CopyResponse)(nil),     // 51: granary.entity.v1.CopyResponse
+	(*TimerCause)(nil),       // 52: granary.entity.v1.TimerCause
+	(*v1.Decision)(nil),      // 53: granary.app.v1.Decision
+	(*TimerSignal)(nil),      // 54: granary.entity.v1.TimerSignal
+	(v1.Aggregate)(0),        // 55: granary.app.v1.Aggregate
+	(v1.Type)(0),             // 56: granary.app.v1.Type
+	(*v1.FeatureRow)(nil),    // 57: granary.app.v1.FeatureRow
+	(*v1.Ranking)(nil),       // 58: granary.app.v1.Ranking
 }
 var file_granary_entity_v1_entity_proto_depIdxs = []int32{
 	2,  // 0: granary.entity.v1.Entity.layout:type_name -> granary.entity.v1.Layout
@@ -5086,55 +5224,58 @@ var file_granary_entity_v1_entity_proto_depIdxs = []int32{
 	5,  // 3: granary.entity.v1.Series.tiles:type_name -> granary.entity.v1.Tile
 	5,  // 4: granary.entity.v1.Series.rest:type_name -> granary.entity.v1.Tile
 	6,  // 5: granary.entity.v1.Tile.marks:type_name -> granary.entity.v1.Marks
-	17, // 6: granary.entity.v1.Event.mark:type_name -> granary.entity.v1.Mark
-	46, // 7: granary.entity.v1.Event.ranked:type_name -> granary.entity.v1.Ranked
-	12, // 8: granary.entity.v1.Event.prefetched:type_name -> granary.entity.v1.Prefetched
-	16, // 9: granary.entity.v1.Event.row_labels:type_name -> granary.entity.v1.RowLabel
-	50, // 10: granary.entity.v1.Event.cause:type_name -> granary.entity.v1.TimerCause
-	10, // 11: granary.entity.v1.Event.line:type_name -> granary.entity.v1.Line
-	9,  // 12: granary.entity.v1.Event.attempt:type_name -> granary.entity.v1.Attempt
-	8,  // 13: granary.entity.v1.Event.sender:type_name -> granary.entity.v1.Sender
-	7,  // 14: granary.entity.v1.Lines.shared:type_name -> granary.entity.v1.Event
-	0,  // 15: granary.entity.v1.Label.amounts:type_name -> granary.entity.v1.Amounts
-	14, // 16: granary.entity.v1.Adjustments.changes:type_name -> granary.entity.v1.Adjustment
-	13, // 17: granary.entity.v1.Mark.label:type_name -> granary.entity.v1.Label
-	15, // 18: granary.entity.v1.Mark.adjustments:type_name -> granary.entity.v1.Adjustments
-	20, // 19: granary.entity.v1.Mark.judgment:type_name -> granary.entity.v1.Judgment
-	13, // 20: granary.entity.v1.Labelling.label:type_name -> granary.entity.v1.Label
-	51, // 21: granary.entity.v1.Judgment.decision:type_name -> granary.app.v1.Decision
-	20, // 22: granary.entity.v1.Routing.judgment:type_name -> granary.entity.v1.Judgment
-	19, // 23: granary.entity.v1.Routing.expected:type_name -> granary.entity.v1.Expected
-	18, // 24: granary.entity.v1.Routing.labels:type_name -> granary.entity.v1.Labelling
-	23, // 25: granary.entity.v1.Routing.flag:type_name -> granary.entity.v1.Flag
-	19, // 26: granary.entity.v1.Routing.pending_expected:type_name -> granary.entity.v1.Expected
-	16, // 27: granary.entity.v1.Routing.row_labels:type_name -> granary.entity.v1.RowLabel
-	52, // 28: granary.entity.v1.Routing.timers:type_name -> granary.entity.v1.TimerSignal
-	11, // 29: granary.entity.v1.Routing.lines:type_name -> granary.entity.v1.Lines
-	22, // 30: granary.entity.v1.Routing.notice:type_name -> granary.entity.v1.Notice
-	20, // 31: granary.entity.v1.Stored.judgment:type_name -> granary.entity.v1.Judgment
-	7,  // 32: granary.entity.v1.Recheck.event:type_name -> granary.entity.v1.Event
-	51, // 33: granary.entity.v1.Recheck.decision:type_name -> granary.app.v1.Decision
-	26, // 34: granary.entity.v1.RecheckDue.recheck:type_name -> granary.entity.v1.Recheck
-	35, // 35: granary.entity.v1.Retract.deliveries:type_name -> granary.entity.v1.Delivery
-	39, // 36: granary.entity.v1.EvaluateRequest.queries:type_name -> granary.entity.v1.Query
-	28, // 37: granary.entity.v1.Delivery.update:type_name -> granary.entity.v1.Update
-	4,  // 38: granary.entity.v1.Combined.series:type_name -> granary.entity.v1.Series
-	2,  // 39: granary.entity.v1.Combined.layout:type_name -> granary.entity.v1.Layout
-	36, // 40: granary.entity.v1.Combiner.pending:type_name -> granary.entity.v1.Combined
-	53, // 41: granary.entity.v1.Query.aggregate:type_name -> granary.app.v1.Aggregate
-	54, // 42: granary.entity.v1.Query.input:type_name -> granary.app.v1.Type
-	54, // 43: granary.entity.v1.Query.amount:type_name -> granary.app.v1.Type
-	39, // 44: granary.entity.v1.ReadRequest.queries:type_name -> granary.entity.v1.Query
-	55, // 45: granary.entity.v1.ReadResponse.rows:type_name -> granary.app.v1.FeatureRow
-	1,  // 46: granary.entity.v1.InspectResponse.entities:type_name -> granary.entity.v1.Entity
-	56, // 47: granary.entity.v1.Ranked.ranking:type_name -> granary.app.v1.Ranking
-	47, // 48: granary.entity.v1.Ranked.assignment:type_name -> granary.entity.v1.Assignment
-	39, // 49: granary.entity.v1.CopyRequest.queries:type_name -> granary.entity.v1.Query
-	50, // [50:50] is the sub-list for method output_type
-	50, // [50:50] is the sub-list for method input_type
-	50, // [50:50] is the sub-list for extension type_name
-	50, // [50:50] is the sub-list for extension extendee
-	0,  // [0:50] is the sub-list for field type_name
+	19, // 6: granary.entity.v1.Event.mark:type_name -> granary.entity.v1.Mark
+	48, // 7: granary.entity.v1.Event.ranked:type_name -> granary.entity.v1.Ranked
+	14, // 8: granary.entity.v1.Event.prefetched:type_name -> granary.entity.v1.Prefetched
+	18, // 9: granary.entity.v1.Event.row_labels:type_name -> granary.entity.v1.RowLabel
+	52, // 10: granary.entity.v1.Event.cause:type_name -> granary.entity.v1.TimerCause
+	12, // 11: granary.entity.v1.Event.line:type_name -> granary.entity.v1.Line
+	11, // 12: granary.entity.v1.Event.attempt:type_name -> granary.entity.v1.Attempt
+	10, // 13: granary.entity.v1.Event.sender:type_name -> granary.entity.v1.Sender
+	8,  // 14: granary.entity.v1.Event.redacted:type_name -> granary.entity.v1.Redacted
+	9,  // 15: granary.entity.v1.Redacted.keys:type_name -> granary.entity.v1.ErasedKey
+	37, // 16: granary.entity.v1.Redacted.counted:type_name -> granary.entity.v1.Delivery
+	7,  // 17: granary.entity.v1.Lines.shared:type_name -> granary.entity.v1.Event
+	0,  // 18: granary.entity.v1.Label.amounts:type_name -> granary.entity.v1.Amounts
+	16, // 19: granary.entity.v1.Adjustments.changes:type_name -> granary.entity.v1.Adjustment
+	15, // 20: granary.entity.v1.Mark.label:type_name -> granary.entity.v1.Label
+	17, // 21: granary.entity.v1.Mark.adjustments:type_name -> granary.entity.v1.Adjustments
+	22, // 22: granary.entity.v1.Mark.judgment:type_name -> granary.entity.v1.Judgment
+	15, // 23: granary.entity.v1.Labelling.label:type_name -> granary.entity.v1.Label
+	53, // 24: granary.entity.v1.Judgment.decision:type_name -> granary.app.v1.Decision
+	22, // 25: granary.entity.v1.Routing.judgment:type_name -> granary.entity.v1.Judgment
+	21, // 26: granary.entity.v1.Routing.expected:type_name -> granary.entity.v1.Expected
+	20, // 27: granary.entity.v1.Routing.labels:type_name -> granary.entity.v1.Labelling
+	25, // 28: granary.entity.v1.Routing.flag:type_name -> granary.entity.v1.Flag
+	21, // 29: granary.entity.v1.Routing.pending_expected:type_name -> granary.entity.v1.Expected
+	18, // 30: granary.entity.v1.Routing.row_labels:type_name -> granary.entity.v1.RowLabel
+	54, // 31: granary.entity.v1.Routing.timers:type_name -> granary.entity.v1.TimerSignal
+	13, // 32: granary.entity.v1.Routing.lines:type_name -> granary.entity.v1.Lines
+	24, // 33: granary.entity.v1.Routing.notice:type_name -> granary.entity.v1.Notice
+	22, // 34: granary.entity.v1.Stored.judgment:type_name -> granary.entity.v1.Judgment
+	7,  // 35: granary.entity.v1.Recheck.event:type_name -> granary.entity.v1.Event
+	53, // 36: granary.entity.v1.Recheck.decision:type_name -> granary.app.v1.Decision
+	28, // 37: granary.entity.v1.RecheckDue.recheck:type_name -> granary.entity.v1.Recheck
+	37, // 38: granary.entity.v1.Retract.deliveries:type_name -> granary.entity.v1.Delivery
+	41, // 39: granary.entity.v1.EvaluateRequest.queries:type_name -> granary.entity.v1.Query
+	30, // 40: granary.entity.v1.Delivery.update:type_name -> granary.entity.v1.Update
+	4,  // 41: granary.entity.v1.Combined.series:type_name -> granary.entity.v1.Series
+	2,  // 42: granary.entity.v1.Combined.layout:type_name -> granary.entity.v1.Layout
+	38, // 43: granary.entity.v1.Combiner.pending:type_name -> granary.entity.v1.Combined
+	55, // 44: granary.entity.v1.Query.aggregate:type_name -> granary.app.v1.Aggregate
+	56, // 45: granary.entity.v1.Query.input:type_name -> granary.app.v1.Type
+	56, // 46: granary.entity.v1.Query.amount:type_name -> granary.app.v1.Type
+	41, // 47: granary.entity.v1.ReadRequest.queries:type_name -> granary.entity.v1.Query
+	57, // 48: granary.entity.v1.ReadResponse.rows:type_name -> granary.app.v1.FeatureRow
+	1,  // 49: granary.entity.v1.InspectResponse.entities:type_name -> granary.entity.v1.Entity
+	58, // 50: granary.entity.v1.Ranked.ranking:type_name -> granary.app.v1.Ranking
+	49, // 51: granary.entity.v1.Ranked.assignment:type_name -> granary.entity.v1.Assignment
+	41, // 52: granary.entity.v1.CopyRequest.queries:type_name -> granary.entity.v1.Query
+	53, // [53:53] is the sub-list for method output_type
+	53, // [53:53] is the sub-list for method input_type
+	53, // [53:53] is the sub-list for extension type_name
+	53, // [53:53] is the sub-list for extension extendee
+	0,  // [0:53] is the sub-list for field type_name
 }
 
 func init() { file_granary_entity_v1_entity_proto_init() }
@@ -5149,7 +5290,7 @@ func file_granary_entity_v1_entity_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_entity_v1_entity_proto_rawDesc), len(file_granary_entity_v1_entity_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   49,
+			NumMessages:   51,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

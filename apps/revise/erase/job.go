@@ -1,0 +1,204 @@
+package erase
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/granary-dev/granary/apps/registry"
+	"github.com/granary-dev/granary/cluster/routing/answer"
+	"github.com/granary-dev/granary/cluster/routing/shardcall"
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/internal/entry"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+const (
+	// An erasure reports its progress every reportEvery. One that has been silent for silentAfter was interrupted.
+	reportEvery, silentAfter = time.Second, 10 * time.Second
+	// scopeBytes of a scope fill one record.
+	scopeBytes = 256 << 10
+)
+
+// job is the journaled part of an erasure, by which a worker can continue it.
+type job struct {
+	grains   *shardcall.Grains
+	status   *appv1.ErasureStatus
+	reported time.Time
+}
+
+// erase makes one attempt. Each starts over with a survey, and adds the scopes of the earlier ones.
+func (s *survey) erase(ctx context.Context, req *appv1.DeleteEntityRequest) error {
+	steps := []struct {
+		phase string
+		run   func(context.Context) error
+	}{
+		{"searching the history", s.run},
+		{"deleting", s.deleteGrains},
+		{"redacting copies", s.sweep},
+		{"redacting actors", s.sweepActors},
+	}
+	err := s.startJob(ctx, req)
+	for i := 0; err == nil && i < len(steps); i++ {
+		s.job.status.Phase, s.job.status.Done = steps[i].phase, 0
+		err = steps[i].run(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	if obstacles := s.response.Obstacles; len(obstacles) > 0 {
+		s.job.status.Failure = fmt.Sprintf("%d places keep the key; the command names them", len(obstacles))
+		return errors.Join(s.job.send(ctx, &pb.ErasureReport{}), &answer.Refusal{Code: codes.FailedPrecondition,
+			Reason: registry.ErasureIncomplete, Message: "the key is erased everywhere else, but " +
+				strings.Join(obstacles, "; ") + "; then repeat the deletion"})
+	}
+	for _, id := range s.jobIDs() {
+		err = errors.Join(err, s.endJob(ctx, s.name, id))
+	}
+	return err
+}
+
+// jobIDs returns that of the erasure, and for a person that of the plain one, which it replaces.
+func (s *survey) jobIDs() []string {
+	ids := []string{app.ErasureID(s.scope.Erased.Hash, false)}
+	if s.job.status.WithOwners {
+		ids = append(ids, s.job.status.Id)
+	}
+	return ids
+}
+
+func (s *survey) startJob(ctx context.Context, req *appv1.DeleteEntityRequest) error {
+	hash := s.scope.Erased.Hash
+	s.job = &job{grains: s.Grains, status: &appv1.ErasureStatus{App: s.name, Id: app.ErasureID(hash, req.WithOwners),
+		Entity: req.Entity, WithOwners: req.WithOwners, Phase: "starting"}}
+	_, err := s.Grains.CommitToAll(ctx, &pb.Erasure{Request: req, Hash: hash}, s.job.grain().String())
+	if err == nil {
+		err = s.job.send(ctx, &pb.ErasureReport{Started: true})
+	}
+	if err != nil {
+		return err
+	}
+	logged := &pb.Deletion{Hash: hash, Entity: req.Entity, WithOwners: req.WithOwners}
+	_, err = s.Grains.CommitToAll(ctx, logged, app.DeletionsKind+"/"+app.ErasureLogKey(s.name))
+	return err
+}
+
+func (s *Service) endJob(ctx context.Context, name, id string) error {
+	_, err := s.Grains.DeleteGrain(ctx, app.ErasureRef(name, id))
+	if err != nil && answer.Of(err).Code != codes.NotFound {
+		return err
+	}
+	ended := &job{grains: s.Grains, status: &appv1.ErasureStatus{App: name, Id: id}}
+	return ended.send(ctx, &pb.ErasureReport{Ended: true})
+}
+
+func (j *job) grain() grains.Ref { return app.ErasureRef(j.status.App, j.status.Id) }
+
+func (j *job) send(ctx context.Context, e *pb.ErasureReport) error {
+	e.Status, j.reported = j.status, j.grains.Clock.Now()
+	_, err := j.grains.CommitToAll(ctx, e, app.ErasuresGrain)
+	return err
+}
+
+// report accepts a nil job. A lost report only makes a worker help.
+func (j *job) report(ctx context.Context, done float64) {
+	if j != nil && j.grains.Clock.Now().Sub(j.reported) >= reportEvery {
+		j.status.Done = done
+		_ = j.send(ctx, &pb.ErasureReport{})
+	}
+}
+
+// saveScope adds the scopes of earlier attempts, and journals what they lack.
+func (s *survey) saveScope(ctx context.Context) error {
+	saved := &pb.Scope{}
+	for _, id := range s.jobIDs() {
+		err := s.Grains.FoldInputs(ctx, app.ErasureKind, app.ErasureRef(s.name, id).Key, new(uint64),
+			func(r *entry.Record) error {
+				if r.Event != string(proto.MessageName(saved)) {
+					return nil
+				}
+				return saved.UnmarshalVT(r.Payload) // it appends
+			})
+		if err != nil {
+			return err
+		}
+	}
+	parts := []*pb.Scope{{Rules: s.scope.Rules}}
+	size := 0
+	for _, list := range []func(*pb.Scope) *[]string{
+		func(s *pb.Scope) *[]string { return &s.Texts }, func(s *pb.Scope) *[]string { return &s.Grains },
+		func(s *pb.Scope) *[]string { return &s.Events }, func(s *pb.Scope) *[]string { return &s.Actors },
+	} {
+		all, known := list(s.scope), sorted(*list(saved))
+		for _, element := range sorted(*all) {
+			if _, isKnown := slices.BinarySearch(known, element); isKnown {
+				continue
+			}
+			if size += len(element); size > scopeBytes {
+				parts, size = append(parts, &pb.Scope{}), len(element)
+			}
+			*list(parts[len(parts)-1]) = append(*list(parts[len(parts)-1]), element)
+		}
+		*all = sorted(append(*all, known...))
+	}
+	for _, r := range saved.Rules {
+		s.scope.Rules = withRule(s.scope.Rules, r)
+	}
+	for _, part := range parts {
+		if _, err := s.Grains.CommitToAll(ctx, part, s.job.grain().String()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func sorted(all []string) []string { return slices.Compact(slices.Sorted(slices.Values(all))) }
+
+// deleteGrains deletes a grain only after those that a repeated survey could not find without it.
+func (s *survey) deleteGrains(ctx context.Context) error {
+	for _, step := range []func(context.Context) error{s.confirmOwners, s.saveScope, s.remember} {
+		if err := step(ctx); err != nil {
+			return err
+		}
+	}
+	e := s.newErasure(s.name)
+	e.job = s.job
+	_, err := e.deleteGrains(ctx, s.deletedKeys()...)
+	for _, owner := range s.keptGrains() {
+		if err == nil {
+			err = s.closeFound(ctx, e, owner)
+		}
+	}
+	for i := 0; err == nil && i < len(s.unmarked); i++ {
+		_, err = s.Grains.DeleteGrain(ctx, grains.Ref{Kind: app.EntityKind, Key: s.unmarked[i]})
+	}
+	for _, name := range s.scope.Grains {
+		if key, isActor := strings.CutPrefix(name, app.ActorGrain("")); isActor && err == nil {
+			_, err = s.Actors.DeleteGrain(ctx, key)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return s.markPerson(ctx)
+}
+
+// markPerson lets synced copies remove the expired events that name a person, whoever owned them.
+func (s *survey) markPerson(ctx context.Context) error {
+	if !s.isPerson {
+		return nil
+	}
+	const finished = math.MaxUint64 // a marker without a seq would start a deletion
+	marker := &pb.Deletion{Hash: app.KeyHash(app.PersonKey(s.key)), Seq: finished}
+	_, err := s.Grains.CommitToAll(ctx, marker, app.DeletionsKind+"/"+s.name)
+	return err
+}
