@@ -146,11 +146,23 @@ func (ca *CA) Renew(path string, validity time.Duration) error {
 	if err != nil {
 		return err
 	}
+	return replace(path, cert)
+}
+
+// replace swaps a file's content atomically. It keeps the mode, so that the caller's umask locks out no node.
+func replace(path string, data []byte) error {
+	old, err := os.Stat(path)
+	if err != nil {
+		return err
+	}
 	temporary := path + "." + rand.Text()
-	if err := writeNew(temporary, cert); err != nil {
+	if err := writeNew(temporary, data); err != nil {
 		return err
 	}
 	defer os.Remove(temporary)
+	if err := os.Chmod(temporary, old.Mode()); err != nil {
+		return err
+	}
 	return os.Rename(temporary, path)
 }
 
