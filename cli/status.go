@@ -124,6 +124,9 @@ func hintFor(f *Failure, c codes.Code) string {
 	if column := f.Values["incomplete_column"]; column != "" {
 		return "to read all rows, add the column, as in SELECT *, " + Plain(column)
 	}
+	if stream := f.Values["readable_stream"]; stream != "" {
+		return "granary tail " + ShellQuote(Plain(stream))
+	}
 	if hint, ok := ReasonHints[f.Reason]; ok {
 		return hint
 	}

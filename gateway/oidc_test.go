@@ -22,20 +22,29 @@ import (
 	"github.com/granary-dev/granary/test/testkit"
 )
 
-func TestNamesAreShownAndSubjectsIdentify(t *testing.T) {
-	t.Parallel()
+// startProvider starts an identity provider and a gateway that trusts it. It returns the way to sign in as a subject
+// with the name Ada L. in the group ops.
+func (s *secured) startProvider(groupRoles string) func(subject string) caller {
 	key := orPanic(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
 	provider := &oidctest.Server{Algorithms: []string{oidc.ES256},
 		PublicKeys: []oidctest.PublicKey{{PublicKey: key.Public(), KeyID: "1", Algorithm: oidc.ES256}}}
 	server := httptest.NewServer(provider)
-	defer server.Close()
+	s.t.Cleanup(server.Close)
 	provider.SetIssuer(server.URL)
+	c := s.serve(func(o *gateway.Options) {
+		o.Auth.OIDC = auth.OIDC{Issuer: server.URL, Audience: "us", GroupRoles: groupRoles}
+	})
+	return func(subject string) caller {
+		claims := fmt.Sprintf(`{"iss":%q,"aud":"us","exp":%d,"sub":%q,"name":"Ada L.","roles":["ops"]}`,
+			server.URL, time.Now().Add(time.Hour).Unix(), subject)
+		return c.withToken(oidctest.SignIDToken(key, "1", oidc.ES256, claims))
+	}
+}
+
+func TestNamesAreShownAndSubjectsIdentify(t *testing.T) {
+	t.Parallel()
 	s := startSecured(t)
-	claims := fmt.Sprintf(`{"iss":%q,"aud":"us","exp":%d,"sub":"u1","name":"Ada L.","roles":["ops"]}`,
-		server.URL, time.Now().Add(time.Hour).Unix())
-	ada := s.serve(func(o *gateway.Options) {
-		o.Auth.OIDC = auth.OIDC{Issuer: server.URL, Audience: "us", GroupRoles: "ops=admin"}
-	}).withToken(oidctest.SignIDToken(key, "1", oidc.ES256, claims))
+	ada := s.startProvider("ops=admin")("u1")
 	ask := func(path string, req, res proto.Message) {
 		orPanic(0, ada.open(path, req).RecvMsg(res))
 	}

@@ -30,7 +30,8 @@ func consumeCommand(a *cli.App) *cobra.Command {
 		Short: "Print and acknowledge a subscription's messages",
 		Long: `Prints one payload per line, and acknowledges each batch after writing it. Messages from kinds are
 printed as JSON, and tombstones as empty lines. It runs until Ctrl-C, --max or --wait. To take a few messages,
-use --max: a pipe to head discards the rest of an acknowledged batch.
+use --max: a pipe to head discards the rest of an acknowledged batch. To look at messages without taking them
+from other consumers, use granary tail.
 
 JSON output, one object per line: id, key, headers, time, attempt, grain, type, and one of text, json,
 data (base64) or tombstone.`,

@@ -25,7 +25,7 @@ func subscriptionCommand(a *cli.App) *cobra.Command {
 		restrictCommand(a, t), resumeSubscriptionCommand(a, t), subscriptionRemoveCommand(a, t))
 }
 
-const allowConsumerUsage = "let only the principal with this `name` consume, such as key:checkout; repeatable"
+const allowConsumerUsage = "let the principal with this `name` consume, such as key:checkout; repeatable"
 
 func restrictCommand(a *cli.App, t *cli.Target) *cobra.Command {
 	req := &messagingv1.RestrictSubscriptionRequest{}
@@ -123,6 +123,9 @@ func subscriptionCreateCommand(a *cli.App, t *cli.Target) *cobra.Command {
 key stays in order. In failover mode, one consumer at a time receives everything. Shared mode keeps no order.
 With --kind, --app, --webhook or --kafka-topic, the cluster delivers the messages itself.
 
+Consuming takes messages away. With credentials, only the creator, the principals of --allow-consumer and the unscoped
+admin role may therefore consume a new subscription. "granary subscription restrict" changes that later.
+
 To feed an app the backlogs of several topics in time order, create each subscription with --paused, and then name them
 all in one "granary subscription resume".
 
@@ -164,6 +167,9 @@ JSON output: ` + subscriptionFields + ".",
 				return errors.New("the subscription has started, because the node's release ignores --paused")
 			case push.paused:
 				text += ", paused until: granary subscription resume " + args[0]
+			}
+			if r.GetRestricted() {
+				text += "; it may be consumed by " + allowedText(r.GetSubscription().GetAllowedConsumers())
 			}
 			return a.Result(viewOfSubscription(r.GetSubscription()), text)
 		},

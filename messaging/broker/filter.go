@@ -33,10 +33,7 @@ func (r *reader) filterFailure(d delivery) string {
 	return answer.Text("filter: "+err.Error(), maxReasonBytes)
 }
 
-func (b *Broker) keepsFilterFailures() bool {
-	kind, ok := b.catalog.Kind(queue.SubscriptionKind)
-	return ok && b.catalog.ActiveVersion(kind) >= queue.KeepsFilterFailures
-}
+func (b *Broker) keepsFilterFailures() bool { return b.subscriptionsHave(queue.KeepsFilterFailures) }
 
 // passes reports whether a scan takes a wanted message. A failure of the filter is counted by the scan that moves the
 // main cursor, also if the key is parked.

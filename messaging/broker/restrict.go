@@ -2,10 +2,14 @@ package broker
 
 import (
 	"context"
+	"fmt"
 	"regexp"
 	"slices"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/granary-dev/granary/cluster/routing/answer"
+	"github.com/granary-dev/granary/grains/system/queue"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
@@ -26,6 +30,34 @@ func (b *Broker) RestrictSubscription(
 	event := &brokerv1.Restrict{AllowedConsumers: settings.AllowedConsumers}
 	err = b.update(ctx, req.Subscription, event, b.checkAllowedConsumers(settings))
 	return &pb.RestrictSubscriptionResponse{}, err
+}
+
+// withCreator returns the settings of a new subscription, whose allowed consumers include its creator.
+func (b *Broker) withCreator(requested *pb.Subscription, creator string) *pb.Subscription {
+	if creator == "" || requested.Push != nil || !b.subscriptionsHave(queue.AllowsCreator) {
+		return requested
+	}
+	s := proto.CloneOf(requested)
+	s.AllowedConsumers = sortedSet(append(s.AllowedConsumers, creator))
+	return s
+}
+
+// checkRepeats accepts a request that may have created the stored subscription, whichever principal sent it then. It
+// also accepts one that names no consumers from a caller that is allowed. It returns taken if other settings differ.
+func checkRepeats(requested, stored *pb.Subscription, caller string, taken error) error {
+	named, allowed := requested.AllowedConsumers, stored.AllowedConsumers
+	same := proto.CloneOf(requested)
+	same.AllowedConsumers = allowed
+	hasNamed := len(sortedSet(slices.Concat(named, allowed))) == len(allowed)
+	switch {
+	case !proto.Equal(same, stored):
+		return taken
+	case hasNamed && len(allowed) <= len(named)+1, len(named) == 0 && slices.Contains(allowed, caller):
+		return nil
+	}
+	return errorOf(&brokerv1.Result{Reason: queue.NameTaken, Message: fmt.Sprintf(
+		"subscription %q already exists with other allowed consumers; change them with granary subscription restrict",
+		stored.Name)})
 }
 
 // sortedSet makes settings equal whatever the order of their consumers.

@@ -78,9 +78,16 @@ func (b *Broker) checkStream(ctx context.Context, name string) error {
 	return b.Apps.CheckApp(ctx, strings.TrimSuffix(prefix, "/"))
 }
 
-// CreateSubscription implements SubscriptionService.CreateSubscription.
+// CreateSubscription implements SubscriptionService.CreateSubscription for a caller without a credential.
 func (b *Broker) CreateSubscription(
 	ctx context.Context, req *pb.CreateSubscriptionRequest,
+) (*pb.CreateSubscriptionResponse, error) {
+	return b.CreateSubscriptionAs(ctx, req, "")
+}
+
+// CreateSubscriptionAs is like CreateSubscription, but adds the creator's principal to the allowed consumers.
+func (b *Broker) CreateSubscriptionAs(
+	ctx context.Context, req *pb.CreateSubscriptionRequest, creator string,
 ) (*pb.CreateSubscriptionResponse, error) {
 	s := WithDefaults(req.Subscription)
 	if err := b.checkSettings(ctx, s); err != nil {
@@ -103,11 +110,32 @@ func (b *Broker) CreateSubscription(
 		start.Paused = "it was created paused"
 	}
 	b.StartUnexpired(ctx, source, start)
-	event := &brokerv1.Register{Settings: proto.CloneOf(s), FromTopic: source.topic != nil, Start: start}
-	result, err := b.call(ctx, registryGrain, event)
-	return &pb.CreateSubscriptionResponse{Subscription: s, Existed: result.GetExisted(),
-		Restricted: len(s.AllowedConsumers) > 0, Paused: req.Paused && !result.GetExisted(), Features: s.Features,
-		MaxSilenceApplies: s.MaxSilence != nil}, err
+	s, existed, err := b.register(ctx, s, creator, &brokerv1.Register{FromTopic: source.topic != nil, Start: start})
+	if err != nil {
+		return nil, err
+	}
+	return &pb.CreateSubscriptionResponse{Subscription: s, Existed: existed, Restricted: len(s.AllowedConsumers) > 0,
+		Paused: req.Paused && !existed, Features: s.Features, MaxSilenceApplies: s.MaxSilence != nil}, nil
+}
+
+// register creates a subscription, or finds the one that the request repeats, and returns its settings.
+func (b *Broker) register(
+	ctx context.Context, requested *pb.Subscription, creator string, event *brokerv1.Register,
+) (_ *pb.Subscription, existed bool, _ error) {
+	s := b.withCreator(requested, creator)
+	event.Settings = proto.CloneOf(s)
+	result, taken := b.call(ctx, registryGrain, event)
+	if result.GetReason() != queue.NameTaken {
+		return s, result.GetExisted(), taken
+	}
+	stored, err := b.Settings(ctx, s.Name)
+	switch {
+	case err == nil:
+		return stored, true, checkRepeats(requested, stored, creator, taken)
+	case answer.Of(err).Reason == queue.UnknownSubscription:
+		return nil, false, taken
+	}
+	return nil, false, err
 }
 
 // ResolveStart returns the cursors of a starting point.

@@ -24,12 +24,13 @@ cp "$root"/test/e2e/testdata/clients/* "$root"/examples/python/client.py "$root"
 const runClients = `
 all=127.0.0.1:7080,127.0.0.1:7180,127.0.0.1:7280
 retry() { until granary "$@" --certs-dir certs --target $all; do sleep 0.2; done; }
+subscribe() { retry subscription create "$@" --allow-consumer key:clients >&2; }
 declare -A clients
 start() { # NAME COMMAND...
   retry topic create $1 >&2
-  retry subscription create $1 --stream $1 >&2
-  retry subscription create $1_decisions --stream app.decisions/tally --filter "data.json.contains('\"$1\"')" >&2
-  retry subscription create $1_labels --stream app.labels/tally >&2
+  subscribe $1 --stream $1
+  subscribe $1_decisions --stream app.decisions/tally --filter "data.json.contains('\"$1\"')"
+  subscribe $1_labels --stream app.labels/tally
   touch $1.rounds
   GRANARY_TARGET=$all env "${@:2}" $1 >>$1.rounds &
   clients[$1]=$!

@@ -125,3 +125,31 @@ done` + checkLoad + "kill -9 ${pid[@]} && wait")
 		t.Error("no consumer abandoned a batch")
 	}
 }
+
+// TestReadingTakesNothingAway lets an analyst try a checkout's subscription, and then follow the advice of the denial.
+func TestReadingTakesNothingAway(t *testing.T) {
+	t.Parallel()
+	out := newShell(t).run(`
+granary cert init certs >&2
+granary start --data-dir data --certs-dir certs >&2 &
+export GRANARY_CERTS_DIR=certs
+until granary status >&2; do kill -0 $!; sleep 0.2; done
+cat >app.yaml <<END
+app: shop
+events: {payment: {fields: {id: string, card: string}, id: id}}
+labels: {fraud: {of: payment}}
+entities: {card: {key: card, features: {n: {count: payment}}}}
+decide: {payment: {rules: [{name: first, when: card.n == 0, then: review}]}}
+END
+granary app apply app.yaml >&2
+for name in checkout analyst; do granary auth key create $name --role read:app/shop >$name; done
+granary subscription create verdicts --stream app.labels/shop --token-file checkout
+granary app send shop payment '{"id":"p1","card":"ada"}' --wait >&2
+granary app label shop fraud p1 --false >&2
+
+granary consume verdicts --max 1 --token-file analyst 2>denial && exit 1
+$(sed -n 's/^next: //p' denial) --from beginning --until-live --token-file analyst | grep p1 >&2
+granary consume verdicts --max 1 --wait 1m --token-file checkout
+kill $! && wait`)
+	wantOutput(t, out, "it may be consumed by key:checkout", `"id":"p1"`)
+}

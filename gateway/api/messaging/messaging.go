@@ -193,7 +193,7 @@ func (s *Service) createSubscription(
 	if err != nil {
 		return nil, err
 	}
-	return s.Broker.CreateSubscription(ctx, req)
+	return s.Broker.CreateSubscriptionAs(ctx, req, s.creator(ctx))
 }
 
 // authorizeFilter keeps a new subscription from writing the failures of its filter to another user's topic.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/gateway/api"
+	"github.com/granary-dev/granary/internal/auth"
 	"github.com/granary-dev/granary/messaging/broker"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
@@ -22,9 +23,23 @@ func (s *Service) authorizeConsumer(ctx context.Context, sub *pb.Subscription) e
 	if slices.Contains(sub.AllowedConsumers, c.Principal.String()) {
 		return nil
 	}
+	stream := sub.Stream
+	if targetOf(stream).Prefix != "" {
+		stream += "/" // a live feed without it would also match the apps with longer names
+	}
 	return s.Guard.Deny(c, &answer.Refusal{Code: codes.PermissionDenied, Reason: answer.PermissionDenied,
-		Message: fmt.Sprintf("%s is not an allowed consumer of subscription %q; create another subscription",
-			c.Principal, sub.Name)})
+		Message: fmt.Sprintf("%s is not an allowed consumer of subscription %q; read without taking its messages with "+
+			"granary tail or a subscription of your own, or have an admin add %[1]s with granary subscription restrict",
+			c.Principal, sub.Name),
+		Metadata: []string{"readable_stream", stream}})
+}
+
+// creator returns the principal of a caller that creates a subscription, or "" if it has no credential.
+func (s *Service) creator(ctx context.Context) string {
+	if s.Guard == nil || api.CallerOf(ctx).Principal == auth.Anonymous {
+		return ""
+	}
+	return api.CallerOf(ctx).Principal.String()
 }
 
 // checkEnforceable refuses a restriction that would have no effect, because callers are not identified.

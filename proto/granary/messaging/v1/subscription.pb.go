@@ -112,6 +112,7 @@ type Subscription struct {
 	Push isSubscription_Push `protobuf_oneof:"push"`
 	// If set, only these principals and the unscoped admin role may consume. They still need to read the stream.
 	// At most 32, each as "key:NAME", "cert:CN" or "oidc:SUBJECT". It needs TLS, and cannot be combined with push.
+	// CreateSubscription adds its caller, if that has a credential and push is unset.
 	AllowedConsumers []string `protobuf:"bytes,13,rep,name=allowed_consumers,json=allowedConsumers,proto3" json:"allowed_consumers,omitempty"`
 	// Give each decision its features. Only for the stream app.decisions/APP. Callers need the role to read that app.
 	Features bool `protobuf:"varint,14,opt,name=features,proto3" json:"features,omitempty"`
