@@ -1,16 +1,22 @@
 package apps_test
 
 import (
+	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/apps"
+	"github.com/granary-dev/granary/apps/revise/erase"
+	"github.com/granary-dev/granary/cluster/history/search"
 	"github.com/granary-dev/granary/cluster/routing"
-	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
@@ -32,30 +38,64 @@ labels: {clicked: {of: home, by: click.list, item: click.item}}
 rank: {home: {each: item, from: [request], score: item.n}}
 `
 
-// wantErasure deletes ENTITY/KEY twice after a dry run, and wants the same remaining events from all three. Those of an
-// exclusive grain end with "!".
+// wantErasure deletes ENTITY/KEY after a dry run, and wants these events from both. Those that only lose the key end with
+// "*". A repeat must find none.
 func (r *rig) wantErasure(subject string, withOwners bool, want string) *appv1.DeleteEntityResponse {
 	r.t.Helper()
 	req := &appv1.DeleteEntityRequest{App: "a", WithOwners: withOwners}
 	req.Entity, req.Key, _ = strings.Cut(subject, "/")
 	preview, err := r.Erase.Preview(r.t.Context(), req)
 	r.must(err)
-	for attempt := range 2 {
-		res, err := r.Erase.DeleteEntity(r.t.Context(), req)
-		r.must(err)
-		if attempt == 0 && !proto.Equal(res, preview) {
-			r.t.Errorf("got %v after the dry run %v", res, preview)
+	res, err := r.Erase.DeleteEntity(r.t.Context(), req)
+	r.must(err)
+	if preview.Records, preview.Mentions = res.Records, res.Mentions; !proto.Equal(res, preview) {
+		r.t.Errorf("got %v after the dry run %v", res, preview)
+	}
+	if got := describeErasure(res); got != want {
+		r.t.Errorf("the deletion of %s erases %q, want %q", subject, got, want)
+	}
+	again, err := r.Erase.DeleteEntity(r.t.Context(), req)
+	r.must(err)
+	if describeErasure(again) != "" || again.Records > 0 {
+		r.t.Errorf("a repeated deletion of %s finds %v", subject, again)
+	}
+	return res
+}
+
+func describeErasure(res *appv1.DeleteEntityResponse) string {
+	var all []string
+	for _, name := range slices.Sorted(maps.Keys(res.Erased)) {
+		all = append(all, fmt.Sprintf("%d %s", res.Erased[name], name))
+	}
+	for _, name := range slices.Sorted(maps.Keys(res.Redacted)) {
+		all = append(all, fmt.Sprintf("%d %s*", res.Redacted[name], name))
+	}
+	return strings.Join(all, ", ")
+}
+
+// holders names the grains of which a readable record or snapshot has a text.
+func (r *rig) holders(text string) (names []string) {
+	r.t.Helper()
+	all := &search.Search{Caller: r.Grains.Caller, Needles: [][]byte{[]byte(text)}}
+	for _, kind := range kinds.Owned() {
+		all.Grains = append(all.Grains, kind+"/")
+	}
+	r.must(all.Run(r.t.Context(), func(page *search.Page) error {
+		for whole := range page.Records() {
+			names = append(names, fmt.Sprintf("%s/%s %s", whole[0].Kind, whole[0].Key, whole[0].Event))
 		}
-		var got []string
-		for _, left := range res.Remaining {
-			got = append(got, fmt.Sprintf("%s %d %s%s", strings.TrimPrefix(left.Grain, app.EntityGrain("a/")), left.Count,
-				left.Event, map[bool]string{true: "!"}[left.Exclusive]))
-		}
-		if strings.Join(got, ", ") != want {
-			r.t.Errorf("deletion %d of %s leaves %q, want %q", attempt+1, subject, got, want)
+		return nil
+	}))
+	return names
+}
+
+func (r *rig) wantGone(texts ...string) {
+	r.t.Helper()
+	for _, text := range texts {
+		if left := r.holders(text); left != nil {
+			r.t.Errorf("%s remains in %q", text, left)
 		}
 	}
-	return preview
 }
 
 func newCookieShop(t *testing.T) *rig {
@@ -69,21 +109,27 @@ func newCookieShop(t *testing.T) *rig {
 	return r
 }
 
-func TestErasureListsTheClicksOfOtherOwners(t *testing.T) {
+func TestErasureTakesTheClicksOfOtherOwners(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		r := newCookieShop(t)
-		r.wantErasure("visitor/phone", true, "item/cap 1 click, item/tee 1 click")
-		_, err := r.Erase.DeleteGrain(t.Context(), "a/item/tee")
-		r.must(err)
-		r.wantErasure("visitor/phone", false, "item/cap 1 click")
+		r.wantErasure("visitor/phone", true, "2 click, 1 home, 1 login, 1 view")
+		r.wantGone("phone")
+		r.wantRows("SELECT list FROM a_click", "('M')")
+		if got := r.featuresOf("item", "tee"); got != "2 1" {
+			t.Errorf("the item has the features %s", got)
+		}
 	})
 }
 
 func TestErasureTakesOnlyUnsharedCookies(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		r := newCookieShop(t)
-		r.wantErasure("user/ada", false, "visitor/family 1 login, visitor/phone 1 login!")
-		r.wantErasure("user/ada", true, "item/cap 1 click, item/tee 1 click, visitor/family 1 login")
+		r.wantErasure("user/ada", false, "2 login*")
+		r.wantGone("ada")
+		r.wantRows("SELECT visitor, user FROM a_login ORDER BY 1, 2", "('family', NULL), ('family', 'bob'), ('phone', NULL)")
+		r.wantErasure("user/ada", true, "2 click, 1 home, 2 login, 1 view")
+		r.wantGone("phone")
+		r.wantRows("SELECT visitor, user FROM a_login", "('family', 'bob')")
 		r.wantKeys(false, "user/ada", "visitor/phone", "taste/phone/tee")
 		r.wantKeys(true, "user/bob", "visitor/family", "visitor/guest", "item/tee")
 	})
@@ -103,21 +149,70 @@ func (r *rig) failErasure(through routing.Router) {
 func TestErasureSparesACookieThatIsSharedDuringTheSearch(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		r := newCookieShop(t)
-		r.failErasure(hookRouter{r.Grains.Router, func() error { // its first write follows the search
-			r.sendAs("login", true, `{"visitor":"phone","user":"bob"}`)
+		writes := 0
+		r.failErasure(hookRouter{r.Grains.Router, func() error {
+			if writes++; writes == 4 { // three writes start the erasure, and the next follows the search
+				r.sendAs("login", true, `{"visitor":"phone","user":"bob"}`)
+			}
 			return nil
 		}})
 		r.wantKeys(true, "user/ada", "visitor/phone", "taste/phone/tee")
+		r.resumeErasures()
+		r.wantKeys(true, "visitor/phone", "taste/phone/tee")
+		r.wantRows("SELECT visitor, user FROM a_login ORDER BY 1", "('family', 'bob'), ('phone', 'bob')")
 	})
 }
 
-func TestInterruptedErasureStillFindsTheCookies(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		r := newCookieShop(t)
-		r.failErasure(failingDeletion{r.Grains.Router})
-		r.wantErasure("user/ada", true, "item/cap 1 click, item/tee 1 click, visitor/family 1 login")
-		r.wantKeys(false, "user/ada", "visitor/phone", "taste/phone/tee")
-	})
+// resumeErasures runs the workers of the unfinished erasures, and wants none left.
+func (r *rig) resumeErasures() {
+	r.t.Helper()
+	r.sleeps = true
+	workers, err := erase.Cleaner{Service: r.Erase}.Workers(r.t.Context())
+	r.must(err)
+	for _, work := range workers {
+		r.must(work(r.t.Context()))
+	}
+	left, err := r.Erase.Unfinished(r.t.Context())
+	if len(workers) == 0 || len(left) > 0 || err != nil {
+		r.t.Errorf("%d workers have left %v: %v", len(workers), left, err)
+	}
+}
+
+// cutRouter fails all writes from one on, as if the gateway had stopped there.
+type cutRouter struct {
+	routing.Router
+	left *int
+}
+
+func (r cutRouter) Publish(ctx context.Context, shard uint64, b *actors.Batch, wait bool) error {
+	if *r.left--; *r.left < 0 {
+		return routing.ErrStopping
+	}
+	return r.Router.Publish(ctx, shard, b, wait)
+}
+
+func (r cutRouter) Settle(shard uint64, in *actors.Settle) error {
+	if *r.left--; *r.left < 0 {
+		return routing.ErrStopping
+	}
+	return r.Router.Settle(shard, in)
+}
+
+func TestInterruptedErasureContinuesByItself(t *testing.T) {
+	t.Parallel()
+	for writes, done := 2, false; !done; writes += 3 {
+		runInBubble(t, fmt.Sprint(writes), func(t *testing.T) {
+			r := newCookieShop(t)
+			_, err := apps.New(r.Grains.Catalog, cutRouter{r.Grains.Router, new(writes)}, r).Erase.DeleteEntity(t.Context(),
+				&appv1.DeleteEntityRequest{App: "a", Entity: "user", Key: "ada", WithOwners: true})
+			if done = err == nil; !done {
+				r.resumeErasures()
+			}
+			r.wantGone("ada", "phone")
+			r.wantRows("SELECT visitor, user FROM a_login", "('family', 'bob')")
+			r.wantRows("SELECT list FROM a_click", "('M')")
+		})
+	}
 }
 
 func TestErasureSparesAPageThatGuestsHaveViewed(t *testing.T) {
@@ -131,7 +226,8 @@ entities:
   user: {key: user, features: {n: {count: view}}}`)
 		r.sendAs("view", true, `{"page":"news","visitor":"stranger"}`, `{"page":"news","visitor":"phone","user":"ada"}`,
 			`{"page":"draft","visitor":"phone"}`, `{"page":"draft","visitor":"phone","user":"ada"}`)
-		r.wantErasure("user/ada", true, "page/news 1 view")
+		r.wantErasure("user/ada", true, "3 view")
+		r.wantRows("SELECT page, visitor FROM a_view", "('news', 'stranger')")
 		r.wantKeys(false, "page/draft")
 	})
 }
@@ -152,7 +248,9 @@ func TestErasureSparesACookieThatWasSharedBeforeAnEdit(t *testing.T) {
 		r.change(logins)
 		r.sendAs("login", true, `{"visitor":"family","user":"ada"}`, `{"visitor":"phone","user":"ada"}`)
 		r.change(strings.Replace(logins, "{n: ", "{site: {distinct: login.user}, n: ", 1)) // a backfill shares no cookie
-		r.wantErasure("user/ada", true, "visitor/family 1 login")
+		r.wantErasure("user/ada", true, "2 login")
+		r.wantKeys(true, "visitor/family")
+		r.wantKeys(false, "visitor/phone")
 	})
 }
 
@@ -160,59 +258,56 @@ func TestErasureWithOwnersTakesTheKeysThatContainAPerson(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		r := newLabelRig(t, 1, logins)
 		r.sendAs("login", true, `{"visitor":"phone","user":"ada","site":"x"}`, `{"visitor":"pc","user":"bob","site":"ada"}`)
-		r.wantErasure("user/ada", true, "")
+		r.wantErasure("user/ada", true, "1 login")
+		r.wantRows("SELECT site FROM a_login", "('ada')")
 		r.wantKeys(false, "habit/ada/x")
 		r.wantKeys(true, "habit/bob/ada")
 	})
 }
 
-func TestErasureListsOnlyUnsharedKeysOfABackfill(t *testing.T) {
+func TestErasureWithOwnersTakesOnlyUnsharedKeysOfABackfill(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		r := newLabelRig(t, 1, cardsOnly)
 		r.send(sale("ada", "own"), sale("ada", "shared"), sale("bob", "shared"))
 		r.change(withShops)
-		for range 2 {
-			keys := r.erase("card", "ada").RemainingKeys
-			if len(keys) != 1 || keys[0].Key != "own" {
-				t.Errorf("got %v", keys)
-			}
-		}
+		r.wantErasure("card/ada", false, "2 sale")
+		r.wantKeys(true, "shop/own")
+		r.wantErasure("card/ada", true, "")
+		r.wantKeys(false, "shop/own")
+		r.wantKeys(true, "shop/shared")
 	})
 }
 
-func TestRepeatedErasureNamesARemovedEntity(t *testing.T) {
+func TestErasureRedactsARemovedEntity(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		r := newLabelRig(t, 1, withShops)
 		r.send(sale("ada", "x"))
 		r.apply(cardsOnly)
-		for range 2 {
-			res := r.erase("card", "ada")
-			if fmt.Sprint(res.CountedBy) != "[shop]" {
-				t.Errorf("got %v", res)
-			}
-		}
+		r.wantErasure("card/ada", false, "1 sale")
+		r.wantGone("ada")
 	})
 }
 
-func TestErasureListsADisputeThatNamesOnlyAnAlias(t *testing.T) {
+func TestErasureTakesADisputeThatNamesOnlyAnAlias(t *testing.T) {
 	source := strings.NewReplacer("cents: int}", "bank: string}, owner: bank",
 		"decide:", "  bank: {key: bank, features: {n: {count: dispute}}}\ndecide:").Replace(aliasApp)
 	inAliasRig(t, 2, source, func(r aliasRig) {
 		r.sale("ada")
 		r.claim("ada", "ch1")
 		r.sendApart("dispute", `{"id":"1","charge":"ch1","bank":"b"}`, `{"id":"2","charge":"ch2","bank":"b"}`)
-		r.wantErasure("card/ada", true, "bank/b 1 dispute")
+		r.wantErasure("card/ada", true, "1 dispute, 1 result, 1 sale")
+		r.wantRows("SELECT charge FROM a_dispute", "('ch2')")
 	})
 }
 
-func TestErasureListsAFiredTimer(t *testing.T) {
+func TestErasureRedactsAFiredTimer(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		r := newTimerRig(t)
 		r.order("x", 0)
 		r.work(time.Minute)
 		r.wantFired("x")
-		r.wantErasure("sale/x", false, "user/x 1 order!, user/x 1 unpaid!")
-		r.wantErasure("user/x", false, "")
+		r.wantErasure("sale/x", false, "1 order*, 1 unpaid*")
+		r.wantErasure("user/x", false, "1 order, 1 unpaid")
 		r.wantFired("")
 	})
 }
@@ -220,10 +315,8 @@ func TestErasureListsAFiredTimer(t *testing.T) {
 func TestDeletingAnItemSparesItsVisitors(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		r := newCookieShop(t)
-		res := r.wantErasure("item/tee", true, "")
-		if res.Mentions != 2 {
-			t.Errorf("got %v, want two views", res)
-		}
+		r.wantErasure("item/tee", true, "2 click, 1 stock, 2 view*")
+		r.wantRows("SELECT visitor, item FROM a_view ORDER BY 1", "('guest', NULL), ('phone', NULL)")
 		r.wantKeys(true, "visitor/phone", "visitor/guest")
 	})
 }
@@ -245,9 +338,11 @@ func TestErasureSparesOwnersWithOtherPeoplesData(t *testing.T) {
 		r := newLabelRig(t, 2, notedSales)
 		r.send(sale("ada", "own"), sale("bob", "counts"), `{"shop":"guests"}`)
 		r.sendAs("note", true, sale("ada", "own"), sale("ada", "counts"), sale("ada", "guests"))
-		r.wantErasure("card/ada", true, "shop/counts 1 note, shop/guests 1 note")
+		r.wantErasure("card/ada", true, "3 note, 1 sale")
 		r.wantKeys(false, "shop/own")
-		r.wantErasure("shop/counts", true, "card/bob 1 sale")
+		r.wantKeys(true, "shop/counts", "shop/guests")
+		r.wantErasure("shop/counts", false, "1 sale*")
+		r.wantRows("SELECT card, shop FROM a_sale ORDER BY 1", "(NULL, 'guests'), ('bob', NULL)")
 	})
 }
 
@@ -260,22 +355,24 @@ func TestErasureReadsEventsAsEarlierVersionsDid(t *testing.T) {
 		r.apply(notedSales)
 		r.sendAs("note", true, sale("ada", "x"), `{"card":"bob","by":{"number":"ada"},"shop":"x"}`)
 		r.apply(strings.Replace(notedSales, note, "", 1))
-		r.wantErasure("card/ada", true, "shop/x 2 note")
+		r.wantErasure("card/ada", false, "2 note*")
+		r.wantGone(`u0061da`, `"card":"ada"`)
 	})
 }
 
-func TestErasureListsTheOtherSideOfATransfer(t *testing.T) {
+func TestErasureKeepsTheOtherSideOfATransfer(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		r := newLabelRig(t, 2, `
 app: a
 events: {transfer: {fields: {payer: int, payee: int}}}
 entities: {account: {roles: {sender: payer, receiver: payee}, features: {n: {count: transfer}}}}`)
 		r.sendAs("transfer", true, `{"payer":7,"payee":8}`, `{"payer":8,"payee":7}`, `{"payer":9,"payee":77}`)
-		r.wantErasure("account/07", true, "account/8 1 transfer")
+		r.wantErasure("account/07", true, "1 transfer, 1 transfer*")
+		r.wantRows("SELECT payer, payee FROM a_transfer ORDER BY 1", "(8, NULL), (9, 77)")
 	})
 }
 
-func TestErasureNamesLinesTimersAndLists(t *testing.T) {
+func TestErasureRedactsLinesAndTimersAndNamesLists(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		r := newLabelRig(t, 1, `
 app: a
@@ -296,26 +393,131 @@ decide: {order: {rules: [{name: staff, when: user in lists.staff, then: review}]
 		_, err := r.Lists.Edit(t.Context(),
 			&appv1.EditListRequest{App: "a", List: "staff", Add: []*appv1.ListRow{{Key: "ada"}}})
 		r.must(err)
-		r.wantErasure("guest/bob", true, "user/ada 1 seat")
-		res := r.wantErasure("user/ada", false, "")
-		if got := fmt.Sprint(res.CountedBy, res.Timers, res.Lists); got != "[cart guest] [left] [block_list staff]" {
+		r.wantErasure("guest/bob", false, "1 seat*")
+		r.wantGone("bob")
+		r.wantRows("SELECT guest FROM a_seat ORDER BY 1", "(NULL), ('eve')")
+		res := r.wantErasure("user/ada", false, "1 order, 2 seat")
+		if got := fmt.Sprint(res.Lists); got != "[block_list staff]" {
 			t.Errorf("got %s", got)
 		}
-		r.wantErasure("guest/bob", false, "")
+		for _, holder := range r.holders("ada") {
+			if !strings.HasPrefix(holder, "granary.list") {
+				t.Errorf("the key remains in %s", holder)
+			}
+		}
 	})
 }
 
-func TestErasureOfAKeyWithVeryManyOwners(t *testing.T) {
+func TestErasingAShopKeepsEveryPaymentAndLimit(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		r := newLabelRig(t, 1, notedSales)
 		var sales []string
-		for card := range 1010 {
-			sales = append(sales, sale(card, "x"))
+		for card := range 110 {
+			sales = append(sales, sale(card%100, "closed"))
 		}
 		r.send(sales...)
-		res := r.erase("shop", "x")
-		if !res.Truncated || len(res.Remaining) != 1000 {
-			t.Errorf("got %d grains, truncated: %v", len(res.Remaining), res.Truncated)
+		r.wantErasure("shop/closed", false, "110 sale*")
+		r.wantGone("closed")
+		r.wantRows("SELECT count(*), count(shop) FROM a_sale", "(110, 0)")
+		if got := r.featuresOf("card", "9", "10"); got != "2 1" {
+			t.Errorf("the cards have %s sales", got)
 		}
+	})
+}
+
+const devices = `
+app: a
+events: {sale: {fields: {id: string, at: time, card: string, device: string, email: string, item: string}, id: id, time: at}}
+entities:
+  card:
+    key: card
+    features:
+      n: {count: sale}
+      devices: {distinct: sale.device}
+      device: {last: sale.device}
+      guests: {count: sale, where: "!has(device)"}
+      item: {last: sale.item}
+  device: {key: device, features: {n: {count: sale}, email: {last: sale.email}, card: {last: sale.card}}}
+decide: {sale: {entity: card, rules: [{name: many, when: card.n > 9, then: decline}]}}
+`
+
+func deviceSale(id, minute int, card, device string) string {
+	return fmt.Sprintf(`{"id":"sale-%d","at":"2024-03-01T10:%02d:00Z","card":%q,"device":%q,"email":"%[3]s@mail"}`, id, minute,
+		card, device)
+}
+
+func TestRedactedEventIsRetractedExactly(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		r := newLabelRig(t, 2, devices)
+		r.sendApart("sale", deviceSale(1, 1, "bob", "laptop"), deviceSale(2, 2, "bob", "stolen"),
+			`{"id":"3","at":"2024-03-01T10:02:00Z","card":"bob"}`)
+		r.wantErasure("device/stolen", false, "1 sale*")
+		r.wantGone("stolen")
+		if got := r.featuresOf("card", "bob"); got != "3 2 laptop 1 <nil>" {
+			t.Errorf("after the deletion, the card has %s", got)
+		}
+		r.takeBack("sale", "sale-2")
+		if got := r.featuresOf("card", "bob"); got != "2 1 laptop 1 <nil>" {
+			t.Errorf("after the retraction, the card has %s", got)
+		}
+	})
+}
+
+func TestRetryOfAnErasedEventStaysADuplicate(t *testing.T) {
+	for _, withOwners := range []bool{false, true} {
+		runInBubble(t, fmt.Sprint(withOwners), func(t *testing.T) {
+			r, hers := newLabelRig(t, 2, devices), deviceSale(2, 2, "bob", "stolen")
+			r.sendApart("sale", deviceSale(1, 1, "bob", "laptop"), hers)
+			_, err := r.Erase.DeleteEntity(t.Context(),
+				&appv1.DeleteEntityRequest{App: "a", Entity: "device", Key: "stolen", WithOwners: withOwners})
+			r.must(err)
+			if res := r.sendAs("sale", true, hers); len(res.Duplicates) != 1 {
+				t.Errorf("the retry got %v", res)
+			}
+			r.wantGone("stolen")
+			if got := r.featuresOf("card", "bob"); got != "2 2 laptop 0 <nil>" {
+				t.Errorf("the card has %s", got)
+			}
+		})
+	}
+}
+
+func TestErasureRemovesValuesFromOtherPeoplesDecisions(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		r := newLabelRig(t, 2, devices)
+		r.sendApart("sale", deviceSale(1, 1, "cyril", "kiosk"), deviceSale(2, 2, "adelheid", "kiosk"),
+			deviceSale(3, 3, "bob", "kiosk"))
+		const seen = `SELECT card, "device.email", "device.card" FROM a_sale_decisions ORDER BY 1`
+		r.wantRows(seen, "('adelheid', 'cyril@mail', 'cyril'), ('bob', 'adelheid@mail', 'adelheid'), ('cyril', NULL, NULL)")
+		r.wantErasure("card/adelheid", false, "1 sale")
+		r.wantGone("adelheid", "sale-2")
+		r.wantRows(seen, "('bob', NULL, NULL), ('cyril', NULL, NULL)")
+		if got := r.featuresOf("device", "kiosk"); got != "3 bob@mail bob" {
+			t.Errorf("the device has %s", got)
+		}
+	})
+}
+
+func TestErasureSparesAnEqualTextOfAnotherField(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		r := newLabelRig(t, 2, devices)
+		r.sendApart("sale", `{"id":"1","card":"bob","device":"4242","item":"4242"}`, `{"id":"4242","card":"4242","item":"4242"}`)
+		if res := r.wantErasure("device/4242", false, "1 sale*"); res.Mentions != 2 {
+			t.Errorf("got %v", res)
+		}
+		r.wantRows("SELECT id, card, device, item FROM a_sale ORDER BY 1", "('1', 'bob', NULL, '4242'), ('4242', '4242', NULL, '4242')")
+		if got := r.featuresOf("card", "bob", "4242"); got != "1 1 <nil> 0 4242 1 0 <nil> 1 4242" {
+			t.Errorf("the cards have %s", got)
+		}
+	})
+}
+
+func TestTimeToLiveRedactsNothing(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		r := newLabelRig(t, 1, strings.Replace(devices, "{key: device,", "{key: device, ttl: 1d,", 1))
+		r.sendApart("sale", deviceSale(1, 1, "bob", "laptop"))
+		r.sweepAfter(2 * day)
+		r.wantKeys(false, "device/laptop")
+		r.wantRows("SELECT device FROM a_sale", "('laptop')")
 	})
 }

@@ -224,7 +224,14 @@ func TestDeletionOfALargeOwnerMergesAndResumes(t *testing.T) {
 		// Not even the end of the deduplication window makes a repeat send them again.
 		r.sweepAfter(2 * day)
 		r.delete("card", deleted)
-		if forgets := r.seqOf("a/shop/x") - before; forgets > 3 {
+		forgets := 0
+		for record, err := range r.Grains.Records(t.Context(), 1, app.EntityKind, actors.History{Key: "a/shop/x", From: before}) {
+			r.must(err)
+			if strings.HasSuffix(record.Event, "Forget") {
+				forgets++
+			}
+		}
+		if forgets > 3 {
 			t.Errorf("the shop got %d records", forgets)
 		}
 		r.want("city", "Rome", "x")

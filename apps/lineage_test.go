@@ -257,17 +257,9 @@ func TestErasureFollowsANewKey(t *testing.T) {
 			r.change(variant{name, "login", "30d"}.file())
 			r.apply(variant{name, "login", "30d"}.file())
 			r.buy(5, "c4", "ada")
-			for range 2 {
-				left := r.erase(name, "ada").Remaining
-				if len(left) != 1 || left[0].Grain != "granary.entity/a/user/c2" || left[0].Event != "sale" || left[0].Count != 1 {
-					t.Errorf("got %v, want the sale on the shared card", left)
-				}
-			}
-			r.wantStored("2 3 4", "")
-			r.erase("user@0", "c2")
-			if left := r.erase(name, "ada").Remaining; left != nil {
-				t.Errorf("%v remain", left)
-			}
+			r.erase(name, "ada")
+			r.wantStored("3 4", "")
+			r.wantGone("ada")
 		})
 	}
 }
@@ -280,15 +272,12 @@ func TestErasureTakesTheChargebacksOfItsSales(t *testing.T) {
 			r.chargeBack(id + 1)
 		}
 		r.buy(3, "ada", "1")
-		res := r.erase("user", "ada")
-		if res.Remaining != nil || !slices.Equal(res.CopiedBy, []string{"shop.previous"}) {
-			t.Errorf("got %v", res)
-		}
+		r.erase("user", "ada")
 		r.wantStored("3", "k3") // the first sale with an id has its labels
 	})
 }
 
-func TestErasureReportsAChargebackOfAnotherOwner(t *testing.T) {
+func TestErasureTakesAChargebackOfAnotherOwner(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		r := newLabelRig(t, 2, strings.Replace(byCard.file(), "note: string},", "note: string}, owner: shop,", 1))
 		for id, card := range []string{"ada", "bob", "ada", "eve"} {
@@ -301,13 +290,8 @@ func TestErasureReportsAChargebackOfAnotherOwner(t *testing.T) {
 		_, err := r.Retractions.RetractEvents(t.Context(),
 			&appv1.RetractEventsRequest{App: "a", Event: "report", Ids: []string{"k2"}})
 		r.must(err) // it stays in the journal
-		left := r.erase("user", "ada").Remaining
-		if len(left) != 1 || left[0].Grain != "granary.entity/a/shop/x" || left[0].Event != "report" || left[0].Count != 2 {
-			t.Errorf("got %v", left)
-		}
-		if left := r.erase("user", "eve").Remaining; left != nil {
-			t.Errorf("%v remain", left)
-		}
+		r.wantErasure("user/ada", false, "2 report, 2 sale")
+		r.wantStored("1 3", "k1")
 	})
 }
 
@@ -324,11 +308,8 @@ func TestChargebacksOfAnUpgradedApp(t *testing.T) {
 			t.Errorf("a retry got %v", res)
 		}
 		r.chargeBack(1)
-		left := r.erase("user", "ada").Remaining
-		if len(left) != 1 || !strings.Contains(left[0].Grain, "_events") || left[0].Count != 1 {
-			t.Errorf("got %v", left)
-		}
-		r.wantStored("", "old")
+		r.wantErasure("user/ada", false, "2 report, 1 sale")
+		r.wantStored("", "")
 	})
 }
 
@@ -346,9 +327,8 @@ func TestErasureAfterAnEarlierReleaseRenamedTheOwner(t *testing.T) {
 		r.wantStored("2", "")
 
 		r.apply(strings.Replace(renamed, "time: at", "time: at\n    owner: customer", 1))
-		if left := r.erase("customer", "ada").Remaining; len(left) != 1 || left[0].Grain != "granary.entity/a/shop/x" {
-			t.Errorf("got %v, want the sale that the shop stores", left)
-		}
+		r.wantErasure("customer/ada", false, "1 sale") // the shop stores it
+		r.wantStored("", "")
 	})
 }
 
@@ -414,9 +394,7 @@ func TestEditedAppEqualsAFreshOne(t *testing.T) {
 				for r, e := range map[*rig]variant{edited: e, fresh: last} {
 					r.chargeBack(reported)
 					r.block(e.name, keyOf(e, blocked))
-					if left := r.erase(e.name, keyOf(e, erased)).Remaining; left != nil {
-						t.Fatalf("after %v, %v remain", variants, left)
-					}
+					r.erase(e.name, keyOf(e, erased))
 				}
 				if random.IntN(2) == 0 {
 					edited.fs = edited.fs.CrashClone(vfs.CrashCloneCfg{})

@@ -153,7 +153,8 @@ func TestPushdownEqualsPlainScan(t *testing.T) {
 			}
 			fill()
 			outdated, past := r.querier(), r.Now().UnixMicro()
-			r.delete("card", "bob")
+			_, err := r.Erase.DeleteGrain(t.Context(), "a/card/bob")
+			r.must(err)
 			r.settles = true
 			r.apply(strings.Replace(locatedApp, change.from, change.to, 1))
 			r.fill(nil)

@@ -81,8 +81,8 @@ func TestQuestionsOfAYearOfSmallSegments(t *testing.T) {
 		}
 		before := rowsRead()
 		res := q.r.erase("price", "100")
-		if read := rowsRead() - before; len(res.Remaining) != salesPerSeal || read > uint64(all/20) {
-			t.Errorf("a deletion found %v in %d rows", res.Remaining, read)
+		if read := rowsRead() - before; res.Redacted["sale"] != salesPerSeal || read > uint64(all/20) {
+			t.Errorf("a deletion found %v in %d rows", res.Redacted, read)
 		}
 	})
 }

@@ -1,9 +1,9 @@
 package erase
 
 import (
+	"cmp"
 	"context"
-	"errors"
-	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -56,13 +56,13 @@ func (s *survey) erase(ctx context.Context, req *appv1.DeleteEntityRequest) erro
 		return err
 	}
 	if obstacles := s.response.Obstacles; len(obstacles) > 0 {
-		s.job.status.Failure = fmt.Sprintf("%d places keep the key; the command names them", len(obstacles))
-		return errors.Join(s.job.send(ctx, &pb.ErasureReport{}), &answer.Refusal{Code: codes.FailedPrecondition,
+		s.job.status.Failure = "something keeps the key; repeat the deletion to see what"
+		return cmp.Or[error](s.job.send(ctx, &pb.ErasureReport{}), &answer.Refusal{Code: codes.FailedPrecondition,
 			Reason: registry.ErasureIncomplete, Message: "the key is erased everywhere else, but " +
 				strings.Join(obstacles, "; ") + "; then repeat the deletion"})
 	}
 	for _, id := range s.jobIDs() {
-		err = errors.Join(err, s.endJob(ctx, s.name, id))
+		err = cmp.Or(err, s.endJob(ctx, s.name, id))
 	}
 	return err
 }
@@ -70,8 +70,8 @@ func (s *survey) erase(ctx context.Context, req *appv1.DeleteEntityRequest) erro
 // jobIDs returns that of the erasure, and for a person that of the plain one, which it replaces.
 func (s *survey) jobIDs() []string {
 	ids := []string{app.ErasureID(s.scope.Erased.Hash, false)}
-	if s.job.status.WithOwners {
-		ids = append(ids, s.job.status.Id)
+	if s.withOwners {
+		ids = append(ids, app.ErasureID(s.scope.Erased.Hash, true))
 	}
 	return ids
 }
@@ -117,41 +117,71 @@ func (j *job) report(ctx context.Context, done float64) {
 	}
 }
 
-// saveScope adds the scopes of earlier attempts, and journals what they lack.
-func (s *survey) saveScope(ctx context.Context) error {
-	saved := &pb.Scope{}
+// recallScope adds what earlier attempts have found, because they may have deleted what led to it. Others may have used
+// a text or a key since, so the texts are checked again, and a grain counts only if it is gone.
+func (s *survey) recallScope(ctx context.Context) error {
+	if _, err := s.Grains.Kind(app.ErasureKind); err != nil { // even a dry run waits for the upgrade
+		return err
+	}
 	for _, id := range s.jobIDs() {
 		err := s.Grains.FoldInputs(ctx, app.ErasureKind, app.ErasureRef(s.name, id).Key, new(uint64),
 			func(r *entry.Record) error {
-				if r.Event != string(proto.MessageName(saved)) {
+				if r.Event != string(proto.MessageName(s.scope)) {
 					return nil
 				}
-				return saved.UnmarshalVT(r.Payload) // it appends
+				earlier := &pb.Scope{}
+				if err := earlier.UnmarshalVT(r.Payload); err != nil {
+					return err
+				}
+				return s.addEarlier(ctx, earlier)
 			})
 		if err != nil {
 			return err
 		}
 	}
-	parts := []*pb.Scope{{Rules: s.scope.Rules}}
-	size := 0
+	return nil
+}
+
+func (s *survey) addEarlier(ctx context.Context, earlier *pb.Scope) error {
+	for _, r := range earlier.Rules {
+		s.scope.Rules = withRule(s.scope.Rules, r)
+	}
+	for _, text := range earlier.Texts {
+		s.values[text] = true
+	}
+	for _, key := range earlier.Reached {
+		s.named[key] = true
+	}
+	s.scope.Events, s.scope.Actors = append(s.scope.Events, earlier.Events...), append(s.scope.Actors, earlier.Actors...)
+	for _, grain := range earlier.Grains {
+		get, err := s.Grains.StartGet(ctx, grain)()
+		if err != nil && answer.Of(err).Reason != answer.LogicMissing { // a suspended grain cannot be read
+			return err
+		}
+		if err == nil && get.Seq == 0 {
+			s.scope.Grains = append(s.scope.Grains, grain)
+		}
+	}
+	return nil
+}
+
+// saveScope journals the scope and the keys that the erased events have reached.
+func (s *survey) saveScope(ctx context.Context) error {
+	parts, size := []*pb.Scope{{Rules: s.scope.Rules}}, 0
+	all := &pb.Scope{Texts: s.scope.Texts, Grains: s.scope.Grains, Events: s.scope.Events, Actors: s.scope.Actors,
+		Reached: slices.Collect(maps.Keys(s.named))}
 	for _, list := range []func(*pb.Scope) *[]string{
 		func(s *pb.Scope) *[]string { return &s.Texts }, func(s *pb.Scope) *[]string { return &s.Grains },
 		func(s *pb.Scope) *[]string { return &s.Events }, func(s *pb.Scope) *[]string { return &s.Actors },
+		func(s *pb.Scope) *[]string { return &s.Reached },
 	} {
-		all, known := list(s.scope), sorted(*list(saved))
-		for _, element := range sorted(*all) {
-			if _, isKnown := slices.BinarySearch(known, element); isKnown {
-				continue
-			}
+		for _, element := range sorted(*list(all)) {
 			if size += len(element); size > scopeBytes {
 				parts, size = append(parts, &pb.Scope{}), len(element)
 			}
-			*list(parts[len(parts)-1]) = append(*list(parts[len(parts)-1]), element)
+			last := list(parts[len(parts)-1])
+			*last = append(*last, element)
 		}
-		*all = sorted(append(*all, known...))
-	}
-	for _, r := range saved.Rules {
-		s.scope.Rules = withRule(s.scope.Rules, r)
 	}
 	for _, part := range parts {
 		if _, err := s.Grains.CommitToAll(ctx, part, s.job.grain().String()); err != nil {
@@ -165,7 +195,7 @@ func sorted(all []string) []string { return slices.Compact(slices.Sorted(slices.
 
 // deleteGrains deletes a grain only after those that a repeated survey could not find without it.
 func (s *survey) deleteGrains(ctx context.Context) error {
-	for _, step := range []func(context.Context) error{s.confirmOwners, s.saveScope, s.remember} {
+	for _, step := range []func(context.Context) error{s.saveScope, s.remember, s.confirmOwners} {
 		if err := step(ctx); err != nil {
 			return err
 		}

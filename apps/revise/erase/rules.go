@@ -77,6 +77,27 @@ func (s *survey) addRule(event string, r *plan.Reference, members []*pb.KeyMembe
 		rule := &pb.KeyRule{Event: event, Members: members, Whole: s.isPerson || s.owns(event, r)}
 		s.scope.Rules = withRule(s.scope.Rules, rule)
 	}
+	if len(members) == 1 {
+		s.addParentRules(spec.Find(s.app.Active.Spec.Events, event), members[0])
+	}
+}
+
+// addParentRules covers the list from which a line has a key. The event may be nil.
+func (s *survey) addParentRules(line *appv1.EventSpec, m *pb.KeyMember) {
+	if line.GetEach() == "" {
+		return
+	}
+	list := spec.Find(spec.Find(s.app.Active.Spec.Events, line.Parent).Fields, line.Each)
+	member := spec.Find(list.Members, m.Path[0])
+	if member == nil {
+		return
+	}
+	for _, outer := range spec.Paths(list) {
+		for _, inner := range spec.Paths(member) {
+			element := &pb.KeyMember{Path: slices.Concat(outer, []string{scrub.AnyIndex}, inner), Value: m.Value}
+			s.scope.Rules = withRule(s.scope.Rules, &pb.KeyRule{Event: line.Parent, Members: []*pb.KeyMember{element}})
+		}
+	}
 }
 
 func withRule(rules []*pb.KeyRule, r *pb.KeyRule) []*pb.KeyRule {

@@ -33,6 +33,7 @@ type survey struct {
 	oneGeneration bool
 	// isPerson says that the request has with_owners, and that the key may be a person's.
 	isPerson   bool
+	withOwners bool
 	references plan.References
 	// keyReaders find the entity's keys, by the type of event.
 	keyReaders map[string][]*plan.Reference
@@ -74,7 +75,7 @@ func (s *Service) newSurvey(ctx context.Context, req *appv1.DeleteEntityRequest)
 	if err != nil {
 		return nil, err
 	}
-	v.isPerson = req.WithOwners && v.mayBePerson()
+	v.withOwners, v.isPerson = req.WithOwners, req.WithOwners && v.mayBePerson()
 	v.scope = &pb.Scope{App: v.name, Key: v.clientKey(), Item: v.isItem(), PairedSeries: a.PairedSeries(),
 		Erased: &pb.ErasedKey{Entity: v.entity.GrainName(), Hash: app.KeyHash(v.key)}}
 	return v, nil
@@ -86,7 +87,8 @@ func (s *survey) run(ctx context.Context) error {
 	if s.isPerson {
 		steps = append(steps, s.classify, s.addOwners, s.findKeptLabels)
 	}
-	steps = append(steps, s.readErased, s.findPersonalKeys, s.findOwnActors, s.findTexts, s.checkExistence, s.report)
+	steps = append(steps, s.readErased, s.findPersonalKeys, s.findOwnActors, s.recallScope, s.findTexts,
+		s.checkExistence, s.report)
 	for _, step := range steps {
 		if err := step(ctx); err != nil {
 			return err

@@ -1,8 +1,8 @@
 package erase
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -78,7 +78,10 @@ func (s *survey) sweep(ctx context.Context) error {
 		}
 		s.scope.Through = max(s.scope.Through, *time)
 	}
-	if err := errors.Join(s.drain(ctx, s.name, nil), s.closeOrphans(ctx)); err != nil {
+	if err := s.drain(ctx, s.name, nil); err != nil {
+		return err
+	}
+	if err := s.closeOrphans(ctx); err != nil {
 		return err
 	}
 	scrubber := scrub.New(s.scope, s.Grains.Catalog)
@@ -92,7 +95,7 @@ func (s *survey) sweep(ctx context.Context) error {
 				return err
 			}
 		}
-		if err := errors.Join(s.restartBackfill(ctx), s.drain(ctx, s.name, nil)); err != nil {
+		if err := cmp.Or(s.restartBackfill(ctx), s.drain(ctx, s.name, nil)); err != nil {
 			return err
 		}
 	}
@@ -117,7 +120,8 @@ func (s *survey) redactPage(ctx context.Context, scrubber *scrub.Scrubber, page 
 		if event, _ := eventlog.DecodeRecord(&original); event != nil && kind == app.EntityKind && found.Matched {
 			s.linkActors(event)
 		}
-		if found.Mentioned && kind == app.EntityKind && page.Owns(&original.Record) && !original.Has(entry.ExtensionRedacted) {
+		if found.Mentioned && kind == app.EntityKind && page.Owns(&original.Record) &&
+			eventlog.JournaledRecord(&original) != nil {
 			mentions++
 		}
 		reopened := false

@@ -65,7 +65,7 @@ func (s *survey) deletedKeys() []string { return slices.Concat(s.ownerDependents
 // spareKey keeps the parts of a grain key that stays.
 func (s *survey) spareKey(key string) {
 	entity := s.entityOf(key)
-	if entity == nil || s.erased[key] || slices.Contains(s.ownerDependents, key) {
+	if entity == nil || s.erased[key] || slices.Contains(s.scope.Grains, app.EntityGrain(key)) {
 		return
 	}
 	_, _, written := plan.SplitKey(key)

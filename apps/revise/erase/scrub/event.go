@@ -11,6 +11,9 @@ import (
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
+// AnyIndex in the path of a [pb.KeyMember] stands for each element of an array.
+const AnyIndex = "\x00"
+
 // EventKey returns an element of [pb.Scope.Events].
 func EventKey(owner, json string) string { return owner + "\x00" + json }
 
@@ -36,7 +39,8 @@ func (s *Scrubber) Match(event, json string) (matching []*pb.KeyRule) {
 }
 
 func isMember(m *pb.KeyMember, path []string, value gjson.Result) bool {
-	return slices.Equal(m.Path, path) && m.Value == Spelling(value)
+	isStep := func(want, got string) bool { return want == got || want == AnyIndex }
+	return slices.EqualFunc(m.Path, path, isStep) && m.Value == Spelling(value)
 }
 
 // HasLost reports whether an earlier erasure has removed the scope's key from an event.
@@ -76,13 +80,12 @@ func (e *edit) eventJSON(event, json string) (_ string, lostKey bool) {
 	return edited, lostKey
 }
 
-// lineMembers takes the members of an object without its braces.
-func (e *edit) lineMembers(members string) string {
-	json, _ := e.eventJSON("", "{"+members+"}")
-	if len(json) == len("{}") && members != "" {
-		return `"` + Erased + `":null` // an empty element would be removed from its list
+// lines edits the members that each line adds to the shared ones.
+func (e *edit) lines(l *pb.Lines) {
+	for i, members := range l.Elements {
+		json, _ := e.eventJSON(l.Shared.GetType(), "{"+members+"}")
+		l.Elements[i] = json[1 : len(json)-1]
 	}
-	return json[1 : len(json)-1]
 }
 
 func (e *edit) event(event *pb.Event) {

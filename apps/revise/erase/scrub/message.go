@@ -58,7 +58,6 @@ func init() {
 		"actor.v1.Call.args", "actor.v1.Result.text", "actor.v1.Answer.json", "actor.v1.Failed.args",
 		"actor.v1.Outcome.text", "actor.v1.Outcome.published", "actor.v1.Change.json")
 	treat((*edit).memberName, "actor.v1.Change.path")
-	treat((*edit).lineMembers, "entity.v1.Lines.elements")
 }
 
 // message edits a message and all that it contains.
@@ -72,6 +71,8 @@ func (e *edit) message(m protoreflect.Message) {
 		e.late = v.Arrived > e.scope.Through
 	case *pb.Recheck:
 		e.late = v.Arrived > e.scope.Through
+	case *pb.Lines:
+		e.lines(v)
 	case *appv1.Decided:
 		v.Json, _ = e.eventJSON(v.Event, v.Json)
 	case *pb.Entity:

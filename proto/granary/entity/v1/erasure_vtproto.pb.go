@@ -89,6 +89,15 @@ func (m *Scope) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if len(m.Reached) > 0 {
+		for iNdEx := len(m.Reached) - 1; iNdEx >= 0; iNdEx-- {
+			i -= len(m.Reached[iNdEx])
+			copy(dAtA[i:], m.Reached[iNdEx])
+			i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.Reached[iNdEx])))
+			i--
+			dAtA[i] = 0x7a
+		}
+	}
 	if len(m.PairedSeries) > 0 {
 		var pksize2 int
 		for _, num := range m.PairedSeries {
@@ -613,6 +622,12 @@ func (m *Scope) SizeVT() (n int) {
 		}
 		n += 1 + protohelpers.SizeOfVarint(uint64(l)) + l
 	}
+	if len(m.Reached) > 0 {
+		for _, s := range m.Reached {
+			l = len(s)
+			n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+		}
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -977,6 +992,13 @@ func (m *Scope) UnmarshalVT(dAtA []byte) (err error) {
 			} else {
 				return decode.WrongType(wireType, "PairedSeries")
 			}
+		case 15:
+			var postIndex int
+			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Reached"); err != nil {
+				return err
+			}
+			m.Reached = append(m.Reached, string(dAtA[iNdEx:postIndex]))
+			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
