@@ -239,7 +239,7 @@ func TestBackfillWithoutACutoff(t *testing.T) {
 
 func TestBackfillAfterTheTimeFieldChanged(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		r := newRig(t, 1, unlabelled)
+		r := newRig(t, 1, storingAll(unlabelled))
 		r.sendAs("sale", true, fmt.Sprintf(`{"id":"x","at":60,"paid":%d,"card":"1","shop":"0"}`, salesStart+60*14990))
 		r.sellAt(everyTenMinutes(1500), 1)
 		for _, source := range []string{unlabelled, withShopFeatures(hourlySales)} {

@@ -159,7 +159,7 @@ func TestNewPathIsReadDuringItsBackfill(t *testing.T) {
 
 func TestRetryWithEqualValuesGetsTheFirstDecision(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		r := newLabelRig(t, 2, checkout)
+		r := newLabelRig(t, 2, storingAll(checkout))
 		first := r.decide(`{"id":"1","card":"c","cents":600,"note":{"a":1,"b":2}}`)
 		r.sendHistory("sale", `{"at":"2023-11-14T22:13:20Z","card":"d","cents":5,"id":"2"}`)
 		res := r.sendAs("sale", true,

@@ -86,7 +86,7 @@ func TestRetractionStaysInForce(t *testing.T) {
 		"removed entity": {edit("  shop: {", "# "), retract, edit()},
 	} {
 		runInBubble(t, name, func(t *testing.T) {
-			r := newLabelRig(t, 1, file)
+			r := newLabelRig(t, 1, storingAll(file))
 			for _, sale := range []string{saleOf(1, "ada", "x", 900), saleOf(2, "bob", "x", 5)} {
 				r.sendApart("sale", strings.Replace(sale, "{", `{"till":"t",`, 1))
 			}
@@ -133,7 +133,7 @@ func TestCorrectedPathOfALabelIsBackfilled(t *testing.T) {
 		"id: string, at": "id: {type: string, from: card}, at",
 	} {
 		runInBubble(t, field, func(t *testing.T) {
-			r := newLabelRig(t, 2, corrected(failures, field, wrong))
+			r := newLabelRig(t, 2, storingAll(corrected(failures, field, wrong)))
 			r.sendApart("sale", saleOf(1, "ada", "x", 1))
 			r.tell(2, 1, true)
 			r.wantExact(atMinute(3), "failures", "0")

@@ -28,7 +28,7 @@ events:
   view: {fields: {visitor: string, item: string}}
   login: {fields: {visitor: string, user: string}}
   home: {fields: {id: string, visitor: string}, id: id}
-  click: {fields: {list: string, item: string}}
+  click: {fields: {list: string, item: string}, store: all}
 entities:
   visitor: {key: visitor, features: {n: {count: view}}}
   user: {key: user, features: {cookies: {last: login.visitor, n: 4}}}

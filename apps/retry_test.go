@@ -138,14 +138,14 @@ func TestStoreDeclared(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		const before = `{"id":"1","card":"old","shop":"s","try":1}`
 		const after = `{"id":"2","card":"c","shop":"s","try":1,"method":{"pan":"secret"}}`
-		r := newLabelRig(t, 1, redelivered)
+		r := newLabelRig(t, 1, storingAll(redelivered))
 		first := r.decide(before)
-		r.change(redeliveredWith("id: id,", "id: id, store: declared,"))
+		r.change(redelivered)
 		second := r.decide(after)
 		r.wantRetry(`{"id":"1","card":"old","shop":"s","try":2}`, first)
 		r.wantRetry(`{"id":"2","card":"c","shop":"s","try":2}`, second)
 
-		r.change(redeliveredWith("id: id,", "id: id, store: declared,", "login: string", "try: int"))
+		r.change(redeliveredWith("login: string", "try: int"))
 		r.wantRetry(after, second)
 		r.wantIDConflict(`{"id":"2","card":"c","shop":"t","try":1}`)
 		r.wantIDConflict(`{"id":"1","card":"old","shop":"s","try":2}`)

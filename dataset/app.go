@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/dataset/tabular"
+	"github.com/granary-dev/granary/grains/app/dropped"
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/grains/app/spec"
 	"github.com/granary-dev/granary/internal/extsort"
@@ -93,7 +94,7 @@ func (s *AppSchema) UseDraft(event *plan.Event) { s.declared, s.routed = event, 
 // Event returns the selected type of event.
 func (s *AppSchema) Event() *plan.Event { return s.declared }
 
-// Read reads events, ordered by time and line. Columns without a declared field are kept as they are.
+// Read reads events, ordered by time and line. Columns without a declared field are sent as they are.
 func (s *AppSchema) Read(ctx context.Context, in io.ReaderAt, o Options) (*Set[AppEvent], error) {
 	fields, err := s.fields()
 	if err != nil {
@@ -150,6 +151,7 @@ func (s *AppSchema) Read(ctx context.Context, in io.ReaderAt, o Options) (*Set[A
 			s.Warn(warning)
 		}
 	}
+	set.Dropped = p.droppedNames(t)
 	set.Replaced, err = p.catalog.countReplaced(s.Warn)
 	if err != nil {
 		set.Close()
@@ -205,6 +207,8 @@ type appParser struct {
 	// kept has the columns without a field, and tooLong the names of those that some row had no room for.
 	kept    []*tabular.Column
 	tooLong []string
+	// dropped has the members that the app will not store.
+	dropped dropped.Names
 	// merged says that some rows were the line items of one event.
 	merged bool
 	// These are reused for each row.
@@ -294,6 +298,7 @@ func (a *appParser) parse(r *tabular.Row, p *parsed) bool {
 	if at := a.declared.Time(row, -1); at >= 0 {
 		p.time = time.UnixMicro(at)
 	}
+	a.noteDropped(text, r.Line)
 	a.catalog.checkClearing(r, row)
 	if a.declared.ID(row) == "" {
 		a.catalog.addKey(row, p.time.UnixMicro(), r.Line, content)

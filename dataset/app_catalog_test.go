@@ -65,8 +65,8 @@ gift,Gift,Mill,,TRUE,S,g,,0,deny,4.00,,active
 // readCatalog returns the values of each row, the bad rows and the warnings, or else the error.
 func readCatalog(t testing.TB, fields, file string, o tabular.Options) string {
 	t.Helper()
-	parsed, err := spec.Parse("{app: a, edition: 2, events: {e: {replaces: true, fields: {item: string, " + fields +
-		"}}}, entities: {x: {key: item, features: {stock: {last: e.stock}}}}}")
+	parsed, err := spec.Parse("{app: a, edition: 2, events: {e: {replaces: true, store: all, fields: {item: string, " +
+		fields + "}}}, entities: {x: {key: item, features: {stock: {last: e.stock}}}}}")
 	var rows, notes []string
 	schema := &AppSchema{Warn: func(text string) { notes = append(notes, text) }}
 	if err != nil || schema.Use(&appv1.App{Active: &appv1.AppVersion{Spec: parsed}}, "e") != nil {
@@ -123,7 +123,7 @@ func TestFeeds(t *testing.T) {
 			"b,B," + long + ",2,active\nc,C," + long + ",3,active\n", "", `a 1; b 2; c 3; the column "Body (HTML)", which ` +
 			`no field reads, is not stored where it makes the event exceed 64 KiB, as in line 3`},
 		"long field": {"stock: int, title: string", "item,stock,title,note\na,1," + long + ",x\n", "",
-			`line 2: the value of "title" makes the event exceed 64 KiB; shorten it, or give the event store: declared`},
+			`line 2: the value of "title" makes the event exceed 64 KiB; shorten it, or remove store: all from the event`},
 		"several locations": {"stock: int", "Handle,Variant Price,Variant Inventory Tracker,Status\n" +
 			"a,1,shopify,active\nb,1,shopify,archived\n", "",
 			"a 1; b 0; the file has no quantities, so every published product counts as in stock"},

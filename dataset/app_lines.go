@@ -119,7 +119,8 @@ func (a *appParser) difference(first, later AppEvent) string {
 	members := gjson.Parse(first.JSON).Map()
 	for name, value := range gjson.Parse(later.JSON).ForEach {
 		if value.String() != "" && value.Raw != members[name.Str].Raw {
-			return fmt.Sprintf("%q; pass --ignore for its column, or give the event store: declared", excerpt.Of(name.Str))
+			return fmt.Sprintf("%q; pass --ignore for its column, or remove store: all from the event",
+				excerpt.Of(name.Str))
 		}
 	}
 	return ""

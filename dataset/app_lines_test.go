@@ -12,7 +12,7 @@ import (
 
 func TestLineItemsBecomeOneEvent(t *testing.T) {
 	parsed, err := spec.Parse(`{app: a, edition: 2, entities: {x: {key: id, features: {n: {count: e}}}},
-  events: {e: {fields: {id: string, items: [string], cents: int}, id: id}}}`)
+  events: {e: {fields: {id: string, items: [string], cents: int}, id: id, store: all}}}`)
 	schema := &AppSchema{Warn: func(string) {}}
 	if err != nil || schema.Use(&appv1.App{Active: &appv1.AppVersion{Spec: parsed}}, "e") != nil {
 		t.Fatal(err)

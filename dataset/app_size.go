@@ -9,21 +9,26 @@ import (
 	"github.com/granary-dev/granary/internal/excerpt"
 )
 
-// fit handles an assembled event that is too large because of members that no field reads. A catalogue's row goes
-// without the longest of them, because the next feed replaces it anyway. Any other row is bad.
+// fit handles an assembled event that is too large to store. A catalogue's row goes without the longest of the members
+// that no field reads, because the next feed replaces it anyway. Any other row is bad.
 func (a *appParser) fit(r *tabular.Row) {
-	for len(a.buffer) > plan.MaxEventBytes && !a.declared.StoreDeclared {
+	for len(a.buffer) > plan.MaxEventBytes && a.declared.CheckStored(string(a.buffer), a.routed) != nil {
 		name := a.longestMember()
 		i := slices.IndexFunc(a.kept, func(c *tabular.Column) bool { return c.Field == name })
 		problem := fmt.Sprintf("makes the event exceed %d KiB", plan.MaxEventBytes>>10)
 		switch {
+		case a.declared.StoreDeclared && !a.isRead(name): // it is too large to send, which the event's check says
+			return
+		case a.declared.StoreDeclared:
+			r.FailCell(nil, fmt.Sprintf("the value of %q %s; shorten it", excerpt.Of(name), problem))
+			return
 		case i < 0 || a.isRead(name):
-			r.FailCell(nil, fmt.Sprintf("the value of %q %s; shorten it, or give the event store: declared",
+			r.FailCell(nil, fmt.Sprintf("the value of %q %s; shorten it, or remove store: all from the event",
 				excerpt.Of(name), problem))
 			return
 		case !a.declared.Replaces:
-			r.FailCell(a.kept[i], fmt.Sprintf("the value %s; pass --ignore %s, or give the event store: declared", problem,
-				tabular.Quote(a.kept[i].Name)))
+			r.FailCell(a.kept[i], fmt.Sprintf("the value %s; pass --ignore %s, or remove store: all from the event",
+				problem, tabular.Quote(a.kept[i].Name)))
 			return
 		case !slices.Contains(a.tooLong, name):
 			a.tooLong = append(a.tooLong, name)

@@ -13,7 +13,8 @@ import (
 func readOrder(t *testing.T, file string, skus map[string]string) string {
 	t.Helper()
 	parsed, err := spec.Parse(`{app: a, edition: 2, entities: {x: {key: item, features: {n: {count: e}}}},
-  events: {e: {fields: {item: string, items: [string], lines: [{sku: {type: string, from: variant.sku}}]}}}}`)
+  events: {e: {store: all,
+    fields: {item: string, items: [string], lines: [{sku: {type: string, from: variant.sku}}]}}}}`)
 	schema := &AppSchema{Warn: func(string) {}, SKUs: skus}
 	if err != nil || schema.Use(&appv1.App{Active: &appv1.AppVersion{Spec: parsed}}, "e") != nil {
 		t.Fatal(err)

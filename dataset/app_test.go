@@ -12,7 +12,7 @@ import (
 
 func readAppEvents(t *testing.T, fields, file string, o tabular.Options) (events []AppEvent, err error) {
 	t.Helper()
-	parsed, err := spec.Parse("{app: a, events: {e: {fields: {k: string, " + fields +
+	parsed, err := spec.Parse("{app: a, events: {e: {store: all, fields: {k: string, " + fields +
 		"}}}, entities: {x: {key: k, features: {n: {count: e}}}}}")
 	schema := &AppSchema{Warn: func(string) {}}
 	if err != nil || schema.Use(&appv1.App{Active: &appv1.AppVersion{Spec: parsed}}, "e") != nil {

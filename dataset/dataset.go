@@ -74,6 +74,8 @@ type Summary struct {
 	Skipped, Filtered int
 	// Replaced counts the rows of a catalogue that a later row with the same key overwrites.
 	Replaced int
+	// Dropped names the columns and nested members that an app will not store.
+	Dropped []string
 	// Unpaid counts the failed and pending payments that were left out, by a reason such as "Status=failed".
 	Unpaid map[string]int
 	// Preview has the first entries in file order.

@@ -42,7 +42,7 @@ const (
 
 func appFile(name string) *appv1.ApplyAppRequest {
 	return &appv1.ApplyAppRequest{Source: "app: " + name + `
-events: {visit: {fields: {id: int, user: string}, id: id}}
+events: {visit: {fields: {id: int, user: string}, id: id, store: all}}
 entities: {user: {key: user, features: {visits: {count: visit}}}} # confidential
 `}
 }

@@ -62,6 +62,15 @@ func (r *Registry) FaultCounter(name string, declared *plan.Event, decider *plan
 	return entry.(*cacheEntry).faults.Event(declared, decider)
 }
 
+// Dropped returns the names of the members that this node has dropped lately, by type of event.
+func (r *Registry) Dropped(name string) map[string][]string {
+	entry, ok := r.cache.Load(name)
+	if !ok {
+		return nil
+	}
+	return entry.(*cacheEntry).faults.Dropped()
+}
+
 // TakeFaults yields the faults that each app has had on this node since the last call.
 func (r *Registry) TakeFaults(yield func(name string, reports []*pb.FaultReport) bool) {
 	r.cache.Range(func(name, entry any) bool { return yield(name.(string), entry.(*cacheEntry).faults.Take()) })

@@ -1,6 +1,8 @@
 package app
 
 import (
+	"strings"
+
 	"github.com/granary-dev/granary/apps/analyze/stats"
 	"github.com/granary-dev/granary/cli"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -15,6 +17,14 @@ func faultTable(faults []*appv1.FaultStats) [][]string {
 		}
 		rows = append(rows, []string{f.Event, stats.FaultText(f), stats.Percent(f.Share), usual,
 			cli.Count(f.Count) + " of " + cli.Count(f.Total), cli.TimeText(f.EndTime)})
+	}
+	return rows
+}
+
+func droppedTable(dropped []*appv1.DroppedMembers) [][]string {
+	rows := [][]string{{"EVENT", "UNDECLARED MEMBERS, NOT STORED"}}
+	for _, d := range dropped {
+		rows = append(rows, []string{d.Event, strings.Join(d.Names, ", ")})
 	}
 	return rows
 }

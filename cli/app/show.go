@@ -102,7 +102,8 @@ feeds of its catalogue follow, with the items that each added, changed and remov
 If a ranking has the key revenue, the command reads the stored lists, orders and refunds, and compares the variants'
 revenue per visitor. Without --revenue, it gives that up after 3 seconds.
 
-It also lists the shares of recent events that were refused, lacked a field or failed a rule, beside the usual ones.
+It also lists the shares of recent events that were refused, lacked a field or failed a rule, beside the usual ones,
+and the names of the undeclared members that were not stored.
 
 JSON output: ` + statusFields + `; earlierDefaults;
 of the version in shown: events, entities, derived, rank, source,

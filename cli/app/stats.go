@@ -40,7 +40,8 @@ func printStats(a *cli.App, app *appv1.App, version *appv1.AppVersion, s *appv1.
 		}
 	}
 	measured := decisionModels(s)
-	err = printTables(a, others, feedTable(s.Feeds), sourceTable(s.Sources), faultTable(s.Faults), modelTable(measured))
+	err = printTables(a, others, feedTable(s.Feeds), sourceTable(s.Sources), faultTable(s.Faults),
+		droppedTable(s.Dropped), modelTable(measured))
 	if err != nil {
 		return err
 	}

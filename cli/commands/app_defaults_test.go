@@ -55,7 +55,7 @@ func TestStatusNamesEarlierDefaultsOnlyOfVisibleApps(t *testing.T) {
 	expect(as("monitor,read:app/gamma"), "")
 	expect(as("monitor"), "")
 
-	s.expect("app apply -"+flags, named("alpha"), "applied version 2")
+	s.expect("app apply - --yes"+flags, named("alpha"), "applied version 2")
 	expect(flags, "beta")
 }
 
@@ -100,6 +100,8 @@ decide:
 		" may no longer be negative without signed: true, because the rule "
 	want := []string{
 		"a sum of no events becomes 0 instead of null, in card.spent, card.tipped, card.units",
+		"the undeclared members of order events are no longer stored without store: all; this would have changed 0 of 7 " +
+			"recent events",
 		"order.card" + required + "limit reads it; this would have refused 1 of 7 recent events",
 		"order.cents" + required + "limit reads it; this would have refused 2 of 7 recent events",
 		"order.cents" + unsigned + "limit sums it; this would have refused 1 of 7 recent events",

@@ -12,7 +12,7 @@ func TestDeletionPrintsCommandsThatRemoveTheRest(t *testing.T) {
 	run("app apply - --wait", `app: site
 events:
   login: {fields: {visitor: string, user: string}}
-  note: {fields: {text: string}}
+  note: {fields: {text: string}, store: all}
 entities:
   visitor: {key: visitor, features: {n: {count: login}}}
   user: {key: user, features: {n: {count: login}}}

@@ -95,8 +95,9 @@ func TestImportAndLoadFiles(t *testing.T) {
 	run("load run ratings --from -", clicks, ExitFailed, "line 2 is a view")
 }
 
-func TestZoneColumnIsNotListedAsIgnored(t *testing.T) {
+func TestZoneColumnIsNotListedAsDropped(t *testing.T) {
 	run := startLimitApp(t)
 	const file = "id,at,TimeZone,note,card,cents\n1,2024-07-01 12:00:00,PDT,x,c,500\n"
-	run("import app shop pay - --dry-run", file, "ignored columns note rows 1, from 2024-07-01T19:00:00Z")
+	run("import app shop pay - --dry-run", file,
+		"not stored note (undeclared; to store them, declare them or set store: all) rows 1, from 2024-07-01T19:00:00Z")
 }

@@ -20,7 +20,7 @@ var importID = regexp.MustCompile(`\b[0-9a-f]{12}\b`)
 const limitApp = `app: shop
 edition: 2
 events:
-  pay: {fields: {id: string, at: time, card: string, cents: int}, id: id, time: at, store: declared}
+  pay: {fields: {id: string, at: time, card: string, cents: int}, id: id, time: at}
 entities:
   card: {key: card, features: {spent: {sum: pay.cents, over: 30d}}}
 decide:
@@ -49,7 +49,7 @@ func TestBadImportIsUndoneAndRedone(t *testing.T) {
 	run := startLimitApp(t)
 	const load, get = "import app shop pay - --history", "app get shop card c -o json"
 	file := fmt.Sprintf("id,at,card,cents\n1,%s,c,500\n", time.Now().Add(-time.Hour).UTC().Format(time.RFC3339))
-	run(load+" --dry-run", "id,card,cents,cvv\n1,c,5,123", "ignored columns cvv")
+	run(load+" --dry-run", "id,card,cents,cvv\n1,c,5,123", "not stored cvv")
 	run("import ls", "", "no imports")
 	undo := "import undo " + importID.FindString(run(load+" --multiply cents=100", file, "to undo: granary import undo"))
 	run(load, file, "first run: granary "+undo)

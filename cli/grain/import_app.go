@@ -36,8 +36,8 @@ func importAppCommand(a *cli.App) *cobra.Command {
 		Use:   "app APP EVENT FILE [EVENT FILE]...",
 		Short: "Import the events of an app",
 		Long: `Imports each row as an event of an app, and returns when every entity has the events. Columns are matched by
-name to the declared fields and converted to their types. The other columns are kept in the event (keptColumns in
-JSON), so that a later version can declare them; --ignore leaves one out.
+name to the declared fields and converted to their types. The other columns are not stored (droppedColumns in
+JSON). With store: all, they are kept in the event (keptColumns), and --ignore leaves one out.
 
 A column with a label is sent as that label after --label-delay, and never as a field.
 

@@ -26,6 +26,7 @@ type importJSON struct {
 	Columns        []*tabular.Column `json:"columns"`
 	IgnoredColumns []string          `json:"ignoredColumns"`
 	KeptColumns    []*tabular.Column `json:"keptColumns,omitempty"`
+	DroppedColumns []string          `json:"droppedColumns,omitempty"`
 	First          time.Time         `json:"first,omitzero"`
 	Last           time.Time         `json:"last,omitzero"`
 	Rows           int               `json:"rows"`
@@ -81,12 +82,7 @@ func (r *importRun) reportOf(f *importFile) importJSON {
 		report.Feed, report.Merged = feed.Format, feed.Merged
 	}
 	if f.onlyDeclared {
-		report.KeptColumns = nil
-		for _, c := range s.Table.Kept {
-			if !s.Table.IsZone(c) {
-				report.IgnoredColumns = append(report.IgnoredColumns, c.Name)
-			}
-		}
+		report.KeptColumns, report.DroppedColumns = nil, s.Dropped
 	}
 	for _, n := range s.Unpaid {
 		report.Unpaid += n
@@ -190,11 +186,16 @@ func (r importJSON) fileFigures() []cli.Figure {
 	if len(r.OtherParts) > 0 {
 		part += " (not " + tabular.List(r.OtherParts) + ")"
 	}
+	dropped := tabular.List(r.DroppedColumns)
+	if dropped != "" {
+		dropped += " (undeclared; to store them, declare them or set store: all)"
+	}
 	figures := []cli.Figure{
 		{"read", cli.Plain(part)},
 		{"feed", r.Feed},
 		{"columns", cli.Plain(tabular.List(matched))},
 		{"kept columns", cli.Plain(tabular.List(kept))},
+		{"not stored", cli.Plain(dropped)},
 		{"ignored columns", cli.Plain(tabular.List(r.IgnoredColumns))},
 		{"unset fields", cli.Plain(tabular.List(unset))},
 		{"rows", rows},

@@ -58,6 +58,7 @@ type appFixture struct {
 	*testapp.Client
 	conn  grpc.ClientConnInterface
 	event string
+	warn  func(string)
 }
 
 func startApp(t *testing.T) appFixture { return startWith(t, salesApp) }
@@ -66,7 +67,7 @@ func startWith(t *testing.T, source string) appFixture {
 	t.Parallel()
 	s := testnode.Serve(t, node.ProcessOptions{
 		Options: node.Options{Catalog: testapp.Catalog(importlog.Kind.MustDefine()), Shards: 2}})
-	f := appFixture{testapp.New(t, s.Conn), s.Conn, "sale"}
+	f := appFixture{testapp.New(t, s.Conn), s.Conn, "sale", func(string) {}}
 	f.Apply(source)
 	return f
 }
@@ -91,7 +92,7 @@ func (f appFixture) run(ctx context.Context, file string, hook func() error) (Re
 
 func (f appFixture) options(hook func() error) Options {
 	o := Options{Conn: f.conn, Kind: "app/shop", IDWindow: time.Hour, RetryFor: time.Minute, Timeout: time.Minute,
-		Reject: func(*tabular.RowError) error { return nil }, Progress: func(string, int, int) {}, Warn: func(string) {}}
+		Reject: func(*tabular.RowError) error { return nil }, Progress: func(string, int, int) {}, Warn: f.warn}
 	if hook != nil {
 		o.Conn = lossyConn{f.conn, hook}
 	}
@@ -130,7 +131,7 @@ func failAt(response int, err error) func() error {
 }
 
 func TestAppRowsCountOnce(t *testing.T) {
-	f := startApp(t)
+	f := startWith(t, strings.Replace(salesApp, "id: id}", "id: id, store: all}", 1))
 	const file = "id,user,shop,note\n,u,s,1\n,u,s,1\na,u,s,1\na,u,s,1\n"
 	f.expect(file, Report{Published: 3}, 3)
 	f.expect(file, Report{AlreadyImported: 3}, 3)

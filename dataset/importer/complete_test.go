@@ -230,10 +230,29 @@ func TestFeedOfSeveralPages(t *testing.T) {
 }
 
 func TestChangeOfADroppedColumnIsNoChange(t *testing.T) {
-	f := startWith(t, strings.Replace(salesApp, "id: id}", "id: id, store: declared}", 1))
+	f := startApp(t)
 	const header = "id,user,shop,note\n"
 	f.expect(header+"1,u,s,a\n1,u,s,z\n,v,s,a\n,v,s,b\n", Report{Published: 3}, 3)
 	f.expect(header+"1,u,s,c\n,v,s,c\n,v,s,d\n2,u,s,c\n", Report{Published: 1, AlreadyImported: 3}, 4)
 	f.expect(header+"1,other,s,a\n", Report{Refused: 1}, 4)
 	f.expect(header+",v,s,c\n,v,s,d\n,v,s,e\n", Report{Refused: 3}, 4) // one of them is new
+}
+
+func TestImportAcrossChangesOfWhatIsStored(t *testing.T) {
+	f := startWith(t, strings.Replace(salesApp, "id: id}", "id: id, store: all}", 1))
+	const whole, declared = "id,user,shop,note\n1,u,s,a\n,v,s,a\n", "id,user,shop,note\n2,u,s,a\n,w,s,a\n"
+	var warnings []string
+	f.warn = func(text string) { warnings = append(warnings, text) }
+	f.expect(whole, Report{Published: 2}, 2)
+	f.Apply(salesApp)
+	f.expect(whole, Report{AlreadyImported: 2}, 2)
+	f.expect(declared, Report{Published: 2}, 4)
+	f.expect(declared, Report{AlreadyImported: 2}, 4)
+
+	f.Apply(strings.Replace(salesApp, "user: string", "user: string, note: string", 1))
+	f.expect(whole, Report{AlreadyImported: 2}, 4)
+	f.expect(declared, Report{AlreadyImported: 2}, 4)
+	if len(warnings) != 1 || !strings.Contains(warnings[0], "when the app declared other fields") {
+		t.Errorf("got the warnings %q", warnings)
+	}
 }

@@ -45,7 +45,7 @@ type Options struct {
 	Complete *Complete
 	// Shrink accepts a catalogue that looks truncated, or takes most items out of the lists.
 	Shrink bool
-	// Warn is needed for an app with a catalogue.
+	// Warn is needed for an app.
 	Warn func(string)
 	// ActorsCorrected lets an undo retract the events that actors have had.
 	ActorsCorrected bool
@@ -140,6 +140,10 @@ func prepare(ctx context.Context, parts []*part, o Options) error {
 		}
 		if err != nil {
 			return err
+		}
+		if p.plan.skipsRedeclared() {
+			p.Warn("rows of " + p.fileName() + " were imported when the app declared other fields, and are skipped; to " +
+				"store the values of new fields, undo that import (see granary import ls), and import the file again")
 		}
 	}
 	// A resumed import may have finished some of its files long ago.

@@ -38,7 +38,7 @@ type item struct {
 	time, at time.Time
 	// identity survives an edit of the row's values, and content does not.
 	identity, content int64
-	// declared is the hash of what an event with store: declared keeps, or 0. The log has it as a second entry, under the
+	// declared is the hash of what an event without store: all keeps, or 0. The log has it as a second entry, under the
 	// complement of the identity. It cannot replace content, because it changes with the declared fields.
 	declared int64
 	// revisable events replace an earlier version of themselves instead of adding to it.

@@ -38,7 +38,10 @@ type plan struct {
 	decisions extsort.Sorter
 	fallback  decision
 	// unchanged has a bit for each event whose declared part was imported before.
-	unchanged big.Int
+	// redeclared has one if it was imported with another declared part. Unless the row was edited, the fields differed.
+	unchanged, redeclared big.Int
+	// skipped has one for each event that was imported as it is.
+	skipped big.Int
 
 	// imports has the import of each batch, by the batch's journal time.
 	imports map[int64]Import
@@ -57,6 +60,9 @@ func (p *plan) close() {
 }
 
 func (p *plan) repeatsExpiredImport() bool { return p.events > 0 && p.expired == p.events }
+
+// skipsRedeclared reports whether the app would store other members of a skipped row than it has stored.
+func (p *plan) skipsRedeclared() bool { return new(big.Int).And(&p.skipped, &p.redeclared).Sign() != 0 }
 
 func (p *plan) make(ctx context.Context, in Input, o Options) error {
 	err := o.readLog(ctx, in.Summary.First, in.Summary.Last, func(from Import, r *importlogv1.Record) error {
@@ -164,8 +170,13 @@ func (p *plan) note(v version, d decision) error {
 		if v.declared {
 			if d.action == skip && len(v.indexes) <= v.copies {
 				p.unchanged.SetBit(&p.unchanged, int(index), 1)
+			} else if d.action == refuseChanged {
+				p.redeclared.SetBit(&p.redeclared, int(index), 1)
 			}
 			continue
+		}
+		if d.action == skip {
+			p.skipped.SetBit(&p.skipped, int(index), 1)
 		}
 		if d.action == skip && v.appliedExpired {
 			p.expired++

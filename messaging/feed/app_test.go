@@ -154,7 +154,7 @@ func TestTopicFeedsAnApp(t *testing.T) {
 
 func TestDeadLettersHaveOnlyDeclaredMembers(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t, strings.Replace(shop, "id: id}", "id: id, store: declared}", 1), node.ProcessOptions{})
+	f := newFixture(t, shop, node.ProcessOptions{})
 	f.publish(order("1", "ada", `1,"pan":"secret"`), order("1", "ada", `1,"pan":"other"`),
 		order("1", "ada", `2,"pan":"secret"`), order("2", "ada", `{"pan":"secret"}`), order("3", "ada", "secret"))
 	must(f.create(toApp("t", "shop", "order")))

@@ -89,7 +89,7 @@ func TestDecisionsThatDoNotFitAKindAreDeadLetters(t *testing.T) {
 
 func TestFiltersSeeTheDeclaredFieldsOfADecision(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t, decidingShop, node.ProcessOptions{})
+	f := newFixture(t, strings.Replace(decidingShop, "id: id", "id: id, store: all", 1), node.ProcessOptions{})
 	must(f.create(&pb.Subscription{Name: "s", Stream: "app.decisions/shop",
 		Filter: `data.fields.amount > 500 && data.fields.id != "3" && data.fields.note == "undeclared"`}))
 	for id, cents := range []string{`900`, `"900"`, `"90"`, `900`} {

@@ -53,12 +53,12 @@ func (a *App) writeEvents(f *file) {
 	event := func(name, fields, options string) {
 		f.line("  %s: {id: id, time: at, fields: {id: string, at: time, %s}%s}", name, fields, options)
 	}
-	owner, path := "", "pay"
+	owner, path, store := "", "pay", ""
 	if a.DeviceOwns {
 		owner = ", owner: " + a.Name("device")
 	}
 	if a.WrongPath {
-		path = "charge"
+		path, store = "charge", ", store: all" // so that the path can be corrected
 	}
 	f.line("events:")
 	items := ""
@@ -68,7 +68,7 @@ func (a *App) writeEvents(f *file) {
 	}
 	event("pay", sharedFields+", cents: int"+items, owner)
 	event("login", sharedFields, "")
-	event("dispute", "pay: {type: string, from: "+path+"}, lost: bool, cents: int", "")
+	event("dispute", "pay: {type: string, from: "+path+"}, lost: bool, cents: int", store)
 	if a.Timers {
 		event("fill", "cart: int", "")
 		event("buy", "cart: int", "")

@@ -434,6 +434,11 @@ func (r *reporter) summarize() *appv1.BacktestReport {
 	for _, text := range warning.OfLines(r.query.App.Active.Version) {
 		warn("%s", text)
 	}
+	if active := r.query.Active; active != nil {
+		for _, text := range warning.OfNewFields(active.Spec, r.query.App.Active.Spec) {
+			warn("%s", text)
+		}
+	}
 	if names := r.incompleteColumns(); names != "" {
 		warn("some values are incomplete, because their windows reach events that are not available: %s", names)
 	}

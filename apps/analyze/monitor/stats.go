@@ -68,6 +68,7 @@ func (s *Service) Stats(ctx context.Context, req *appv1.GetAppStatsRequest) (*ap
 	res.Timers = timers
 	res.Days = stats.Days(a.Active, merged, req.Days, s.Apps.Now())
 	res.Faults = stats.Faults(a.App, faults, s.Apps.Now())
+	res.Dropped = stats.Dropped(a.App, faults, s.Apps.Dropped(req.App), s.Apps.Now())
 	for _, m := range models {
 		res.Models = append(res.Models, m.Report(merged, req.By, s.Apps.Now()))
 	}

@@ -51,6 +51,9 @@ func HoldBack(catalog *grains.Catalog, e *pb.Apply) {
 	if Active(catalog) {
 		return
 	}
+	for _, event := range e.GetSpec().GetEvents() {
+		event.StoreDeclared = event.StoreDeclared && !event.Implicit // those nodes would drop a label's member imported
+	}
 	_ = protorange.Range(e.ProtoReflect(), func(path protopath.Values) error { // it returns no error
 		last := path.Index(-1)
 		if field := last.Step.FieldDescriptor(); field != nil && slices.Contains(newRecords, field.FullName()) {

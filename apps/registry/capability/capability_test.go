@@ -54,13 +54,15 @@ func TestHeldApplyHasOnlyKnownFields(t *testing.T) {
 	}
 	e := with(&appv1.Field{Required: true, RequiredBy: "limit", SummedBy: "limit"})
 	e.Restores, e.Spec.Defaults = 2, 1
-	whole := proto.CloneOf(e)
+	e.Spec.Events[0].Implicit, e.Spec.Events[0].StoreDeclared = true, true
+	whole, want := proto.CloneOf(e), with(&appv1.Field{Required: true})
+	want.Spec.Events[0].Implicit = true
 	HoldBack(upgraded, e)
 	if !proto.Equal(e, whole) {
 		t.Errorf("after the upgrade: got %v", e)
 	}
 	HoldBack(upgraded.WithActive(func(string) uint32 { return previousRegistry }), e)
-	if !proto.Equal(e, with(&appv1.Field{Required: true})) {
+	if !proto.Equal(e, want) {
 		t.Errorf("during the upgrade: got %v", e)
 	}
 }

@@ -1,5 +1,5 @@
 // Package faultcount counts the refused events, missing fields and failed rules of an app on the node that receives
-// its events.
+// its events. Its reports also carry the names of dropped members.
 //
 // Invariant: counting an event allocates nothing, and the names that are counted come from the app's file.
 package faultcount
@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/granary-dev/granary/grains/app/dropped"
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/grains/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -30,6 +31,8 @@ type Event struct {
 	// rules has an element for each of the decider's.
 	rules  []rule
 	counts *counts
+	// dropped outlives every new copy of the app.
+	dropped *dropped.Names
 }
 
 type rule struct {
@@ -53,7 +56,10 @@ func (a *App) Event(declared *plan.Event, decider *plan.Decider) *Event {
 	if last != nil && last.declared == declared && last.decider == decider {
 		return last
 	}
-	e := &Event{mu: &a.mu, declared: declared, decider: decider, rules: rulesOf(decider)}
+	e := &Event{mu: &a.mu, declared: declared, decider: decider, rules: rulesOf(decider), dropped: &dropped.Names{}}
+	if last != nil {
+		e.dropped = last.dropped
+	}
 	if last != nil && slices.Equal(last.rules, e.rules) &&
 		slices.Equal(spec.Names(last.declared.Fields), spec.Names(declared.Fields)) {
 		e.counts = last.counts
@@ -85,6 +91,25 @@ func (e *Event) noCounts() counts {
 	fields, rules := len(e.declared.Fields), len(e.rules)
 	return counts{missing: make([]int64, fields), refusedFor: make([]int64, fields),
 		evaluated: make([]int64, rules), failed: make([]int64, rules)}
+}
+
+// Dropped returns the collector of the names of dropped members.
+func (e *Event) Dropped() *dropped.Names {
+	if e == nil {
+		return nil
+	}
+	return e.dropped
+}
+
+// Dropped returns the names that recent events have had, by type of event.
+func (a *App) Dropped() map[string][]string {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	found := map[string][]string{}
+	for name, e := range a.events {
+		found[name] = e.dropped.Found()
+	}
+	return found
 }
 
 // Checked counts a result of [plan.Event.Check].
@@ -140,14 +165,15 @@ func (e *Event) Decided(reply []byte, version uint32) {
 	}
 }
 
-// Take returns a report for each type of event that has new counts, and resets them.
+// Take returns a report for each type of event that has new counts or names, and resets them.
 func (a *App) Take() (reports []*pb.FaultReport) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, name := range slices.Sorted(maps.Keys(a.events)) {
 		e := a.events[name]
 		report := e.report()
-		if slices.ContainsFunc(report.Counts, func(c *pb.FaultCount) bool { return c.Total > 0 }) {
+		report.Dropped = e.dropped.Take()
+		if report.Dropped != nil || slices.ContainsFunc(report.Counts, func(c *pb.FaultCount) bool { return c.Total > 0 }) {
 			reports = append(reports, report)
 			*e.counts = e.noCounts()
 		}

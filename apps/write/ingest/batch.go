@@ -16,6 +16,7 @@ import (
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/cluster/routing/shardcall"
 	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/dropped"
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/grains/app/spec"
 	"github.com/granary-dev/granary/internal/auth"
@@ -67,6 +68,8 @@ type Batch struct {
 	skipsMarks bool
 	// faults is nil for events that are not live.
 	faults *faultcount.Event
+	// dropped may be nil.
+	dropped *dropped.Names
 	// warnings are for the response.
 	warnings []string
 	// attributes are those of a replacing event. They are compiled when first needed.
@@ -129,6 +132,7 @@ func (s *Service) newBatch(a *registry.App, event string) (_ *Batch, err error) 
 		b.source += "@" + strconv.FormatUint(uint64(a.State.Deletions), 10)
 	}
 	b.faults = s.Apps.FaultCounter(name, b.declared, b.routed.Decider)
+	b.dropped = b.faults.Dropped()
 	b.template.Kind, b.template.Type, err = s.Grains.EventType(app.EntityKind, app.EventType)
 	return b, err
 }
@@ -215,8 +219,9 @@ func (b *Batch) check(json string) (declared, routed plan.Row, fault *plan.Field
 }
 
 func (b *Batch) append(json, fallbackID string, row plan.Row) {
-	e := b.newEvent(b.storedText(json))
-	if b.header.Live && !b.declared.StoreDeclared {
+	stored, shape := b.filter(json)
+	e := b.newEvent(stored)
+	if b.header.Live && len(json) <= plan.MaxSharedBytes { // the row refers to the sent text
 		b.routed.Share(e.Message.(*pb.Event), row)
 	}
 	if e.ID, e.Source = b.routed.ID(row), b.source; e.ID == "" && fallbackID != "" {
@@ -230,6 +235,7 @@ func (b *Batch) append(json, fallbackID string, row plan.Row) {
 		e.Time = max(1, at*1000) // 0 would mean none
 	}
 	e.Key = b.routed.OwnerKey(row, spread)
+	b.dropped.Add(json, shape, e.Key, b.declared, b.routed)
 	b.noteFormerOwners(len(b.events), &e, json, spread)
 	b.steps = max(b.steps, b.routed.Steps(row))
 	b.events = append(b.events, e)

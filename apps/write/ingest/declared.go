@@ -4,15 +4,22 @@ import (
 	"cmp"
 	"context"
 
+	"github.com/granary-dev/granary/grains/app/dropped"
 	"github.com/granary-dev/granary/grains/app/plan"
 )
 
 // storedText returns what the journal gets of a valid JSON object. During a backfill, both versions keep their fields.
 func (b *Batch) storedText(json string) string {
+	stored, _ := b.filter(json)
+	return stored
+}
+
+// filter is [Batch.storedText] with the shape of [dropped.Filter].
+func (b *Batch) filter(json string) (stored string, shape uint64) {
 	if !b.declared.StoreDeclared {
-		return json
+		return json, 0
 	}
-	return plan.OnlyDeclared(json, b.declared, b.routed)
+	return dropped.Filter(json, b.declared, b.routed)
 }
 
 // redactFault returns an event's fault without any quotation of undeclared members.
@@ -24,7 +31,7 @@ func (b *Batch) redactFault(json string, fault *plan.FieldError) *plan.FieldErro
 	return cmp.Or(redacted, fault)
 }
 
-// Redact returns what a dead letter may keep of an event, which need not be valid. With store: declared, restricted is
+// Redact returns what a dead letter may keep of an event, which need not be valid. Without store: all, restricted is
 // true, and that is only its declared members.
 func (s *Service) Redact(ctx context.Context, name, event, json string) (kept string, restricted bool, _ error) {
 	b, err := s.NewBatch(ctx, name, event)
@@ -36,5 +43,12 @@ func (s *Service) Redact(ctx context.Context, name, event, json string) (kept st
 	case b.declared.CheckStored(json, b.routed) != nil:
 		return "", true, nil
 	}
-	return b.storedText(json), true, nil
+	json, unreadTime := b.withLabelTime(json)
+	kept = b.storedText(json)
+	_, _, fault := b.check(json)
+	_, _, keptFault := b.check(kept)
+	if cmp.Or(fault, unreadTime) != nil && keptFault == nil {
+		return "", true, nil // sent again, {"id": 7, "fraud": false} without its last member would be a true label
+	}
+	return kept, true, nil
 }

@@ -109,7 +109,7 @@ func (b *Batch) original(ctx context.Context, e actors.Event, seq uint64) (_ act
 	return e, fault == nil && b.equalIn(earlier, sentText, storedText), nil
 }
 
-// equal compares a sent event with one that may have been stored before store: declared was set, with an API key, or
+// equal compares a sent event with one that may have been stored with its undeclared members, with an API key, or
 // with a label's time under its other name.
 func (b *Batch) equal(sent, stored string) bool {
 	stored, _ = b.withLabelTime(auth.RedactKeys(stored))

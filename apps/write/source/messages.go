@@ -112,8 +112,8 @@ func (s *Service) DeliverInOrder(ctx context.Context, app string, messages []ord
 	return byMessage, nil
 }
 
-// Redact returns what a dead letter may keep of a message. If an event of the source has store: declared, restricted
-// is true, and that is an array with what the app would store of each event.
+// Redact returns what a dead letter may keep of a message. Unless all events of the source have store: all,
+// restricted is true, and that is an array with what the app would store of each event.
 func (s *Service) Redact(ctx context.Context, app, name string, m *pb.Message) (kept string, restricted bool, _ error) {
 	source, err := s.load(ctx, app, name)
 	if err != nil {

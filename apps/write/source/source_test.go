@@ -39,6 +39,7 @@ events:
     fields: {id: {type: string, from: data.id}, at: time, user: {type: string, from: data.user}, cents: int}
     id: id
     time: at
+    store: all
   view: {fields: {user: {type: string, from: data.user}}}
 entities:
   user: {key: user, features: {pays: {count: pay}, views: {count: view}}}

@@ -18,7 +18,7 @@ import (
 const (
 	visits = `
 app: visits
-events: {visit: {fields: {user: string}}}
+events: {visit: {fields: {user: string}, store: all}}
 entities:
   user: {key: user, features: {n: {count: visit}}}
 `

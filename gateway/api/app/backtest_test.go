@@ -151,11 +151,12 @@ func TestBacktestSeesNothingLater(t *testing.T) {
 func TestBacktestsAreBoundedAndEndWithTheirCaller(t *testing.T) {
 	t.Parallel()
 	server, c := testapp.Serve(t)
-	c.Apply(deciding)
+	whole := strings.Replace(deciding, "    fields:", "    store: all\n    fields:", 1)
+	c.Apply(whole)
 	for n := range 40 {
 		c.Send("payment", fmt.Sprintf(`{"card":"c%d","note":"%s"}`, n, strings.Repeat("x", 60_000)))
 	}
-	req := &appv1.BacktestAppRequest{Source: deciding + "    otherwise: pass\n", WithChanged: true}
+	req := &appv1.BacktestAppRequest{Source: whole + "    otherwise: pass\n", WithChanged: true}
 	slow, err := grpc.NewClient(server.Addr(), grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithStaticStreamWindowSize(64<<10))
 	if err != nil {

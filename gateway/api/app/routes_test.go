@@ -22,7 +22,7 @@ import (
 const shop = `
 app: shop
 events:
-  sale: {fields: {id: string, at: time, user: string, item: string, cents: int}, id: id, time: at}
+  sale: {fields: {id: string, at: time, user: string, item: string, cents: int}, id: id, time: at, store: all}
 entities:
   user:
     key: user

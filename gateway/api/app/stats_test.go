@@ -12,7 +12,7 @@ import (
 func TestStatsRoute(t *testing.T) {
 	w := serveShop(t)
 	const want = `{"version":1,"decisions":[],"models":[],"unmatchedLabels":[],"repeatedIds":[],"unavailable":[],` +
-		`"faults":[],"experiments":[],"days":[],"sources":[],"feeds":[],"timers":null,"subscriptions":[]}`
+		`"faults":[],"experiments":[],"days":[],"sources":[],"feeds":[],"timers":null,"subscriptions":[],"dropped":[]}`
 	testkit.SucceedsSoon(t, func() error { // a slow shard is reported as unavailable
 		res, err := http.Get("http://" + w.addr + "/apps/shop/stats?by=week&days=7")
 		if err != nil {

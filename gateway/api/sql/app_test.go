@@ -30,7 +30,7 @@ events:
   payment:
     fields: {id: int, at: time, card: string, shop: int, cents: int, fee: double}
     time: at
-  profile: {fields: {at: time, card: string, home: string}, time: at}
+  profile: {fields: {at: time, card: string, home: string}, time: at, store: all}
 entities:
   card:
     key: card

@@ -1,5 +1,5 @@
 // Package faults compares the recent shares of an app's refused events, missing fields and failed rules with the usual
-// ones.
+// ones. It also keeps the names of dropped members.
 //
 // Invariant: while a share is raised, its events stay out of the usual share, so a fault does not hide itself.
 package faults
@@ -39,15 +39,17 @@ const (
 
 // Add applies a report at a journal time. It drops the series that the report lacks, whose field or rule was removed.
 func Add(s *pb.Faults, report *pb.FaultReport, now int64) {
+	event := &pb.EventFaults{Event: report.Event}
 	known := map[key]*pb.FaultSeries{}
 	i := slices.IndexFunc(s.Events, func(e *pb.EventFaults) bool { return e.Event == report.Event })
 	if i >= 0 {
 		for _, series := range s.Events[i].Series {
 			known[keyOf(series.Fault, series.Name)] = series
 		}
+		event.Dropped = s.Events[i].Dropped
 		s.Events = slices.Delete(s.Events, i, i+1)
 	}
-	event := &pb.EventFaults{Event: report.Event}
+	event.Dropped = addDropped(event.Dropped, report.Dropped, now)
 	for _, c := range report.Counts {
 		series := known[keyOf(c.Fault, c.Name)]
 		if series == nil {

@@ -17,7 +17,7 @@ import (
 
 // Limits of an event.
 const (
-	// MaxEventBytes bounds what is stored. With store: declared, MaxSentBytes bounds what is sent.
+	// MaxEventBytes bounds what is stored. Without store: all, MaxSentBytes bounds what is sent.
 	MaxEventBytes = 64 << 10
 	MaxSentBytes  = 4 << 20
 	MaxIDBytes    = 256
@@ -43,7 +43,7 @@ func CheckObject(text string) *FieldError {
 // CheckStored is [CheckObject], and also bounds what is stored of a text. A routing version keeps its fields too.
 func (e *Event) CheckStored(text string, routing *Event) *FieldError {
 	if len(text) > MaxEventBytes && !e.StoreDeclared {
-		return fieldError("", "the event has %d bytes; at most %d are allowed; with store: declared, only the members "+
+		return fieldError("", "the event has %d bytes; at most %d are allowed; without store: all, only the members "+
 			"that its fields read count", len(text), MaxEventBytes)
 	}
 	if fault := CheckObject(text); fault != nil || len(text) <= MaxEventBytes {

@@ -3,16 +3,20 @@ package plan
 import (
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/tidwall/gjson"
 
+	"github.com/granary-dev/granary/grains/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
 // selection is the part of a JSON value that fields read.
 type selection struct {
 	// isField says that a path ends here.
-	isField  bool
+	isField bool
+	// prefix is the value's path with a final dot, or "" for the event. The elements of a list have that of the list.
+	prefix   string
 	children map[string]*selection
 	// elements applies to each element of an array, or is nil.
 	elements *selection
@@ -23,6 +27,9 @@ func (e *Event) selectFields() *selection {
 	s := &selection{}
 	for _, tree := range e.members {
 		s.add(e, tree)
+	}
+	if e.Implicit {
+		s.child(spec.LabelImportedMember).isField = true
 	}
 	if e.Ranker != nil {
 		for _, name := range rankMembers {
@@ -38,7 +45,7 @@ func (s *selection) child(name string) *selection {
 		s.children = map[string]*selection{}
 	}
 	if s.children[name] == nil {
-		s.children[name] = &selection{}
+		s.children[name] = &selection{prefix: s.prefix + name + "."}
 	}
 	return s.children[name]
 }
@@ -47,7 +54,7 @@ func (s *selection) child(name string) *selection {
 func (s *selection) list() *selection {
 	s.isField = true
 	if s.elements == nil {
-		s.elements = &selection{isField: true}
+		s.elements = &selection{isField: true, prefix: s.prefix}
 	}
 	return s.elements
 }
@@ -73,16 +80,38 @@ func (s *selection) add(e *Event, m *member) {
 // OnlyDeclared returns the parts of a valid JSON object that some versions of its event read. Each of them reads the
 // same row from the result.
 func OnlyDeclared(text string, versions ...*Event) string {
-	var all []*selection
+	return DropUndeclared(text, func(string, string) {}, versions...)
+}
+
+// DropUndeclared is [OnlyDeclared], and also passes each member that it drops to a function. It does not look into such
+// a member, so the prefix, as in "card.", always comes from the app's file. An array's element has no name.
+func DropUndeclared(text string, dropped func(prefix, name string), versions ...*Event) string {
+	all := make([]*selection, 0, 2)
 	for _, e := range versions {
 		all = append(all, e.selection())
 	}
-	kept, _ := appendSelected(make([]byte, 0, len(text)), gjson.Parse(text), slices.Compact(all))
+	kept, _ := appendSelected(make([]byte, 0, len(text)), gjson.Parse(text), slices.Compact(all), dropped)
 	return string(kept)
 }
 
+// Keeps reports whether [OnlyDeclared] keeps some of the member with a prefix and a name from [DropUndeclared].
+func (e *Event) Keeps(path string) bool { return e.selection().has(path + ".") }
+
+func (s *selection) has(prefix string) bool {
+	if !strings.HasPrefix(prefix, s.prefix) {
+		return false
+	}
+	for _, child := range s.children {
+		if child.has(prefix) {
+			return true
+		}
+	}
+	return prefix == s.prefix || s.elements != nil && s.elements.has(prefix)
+}
+
 // appendSelected appends the selected part of a value, and reports whether a field reads any of it.
-func appendSelected(dst []byte, value gjson.Result, all []*selection) (_ []byte, isRead bool) {
+func appendSelected(dst []byte, value gjson.Result, all []*selection, dropped func(prefix, name string),
+) (_ []byte, isRead bool) {
 	isRead = slices.ContainsFunc(all, func(s *selection) bool { return s.isField })
 	if value.Type != gjson.JSON || len(all) == 0 {
 		if isRead {
@@ -96,7 +125,7 @@ func appendSelected(dst []byte, value gjson.Result, all []*selection) (_ []byte,
 	}
 	dst = append(dst, brackets[0])
 	start, end := len(dst), len(dst)
-	var next []*selection
+	next := make([]*selection, 0, 2)
 	for key, child := range value.ForEach {
 		if len(dst) > start {
 			dst = append(dst, ',')
@@ -105,7 +134,10 @@ func appendSelected(dst []byte, value gjson.Result, all []*selection) (_ []byte,
 			dst = append(append(dst, key.Raw...), ':')
 		}
 		next = appendChildren(next[:0], all, key, isArray)
-		longer, childIsRead := appendSelected(dst, child, next)
+		if len(next) == 0 {
+			dropped(all[0].prefix, key.Str)
+		}
+		longer, childIsRead := appendSelected(dst, child, next, dropped)
 		switch {
 		case childIsRead:
 			dst, end, isRead = longer, len(longer), true

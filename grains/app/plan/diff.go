@@ -73,8 +73,9 @@ func items(s *appv1.Spec) (all []*appv1.Change) {
 			add("event", e.Name, spec.DescribeTimer(e)...)
 			continue
 		}
-		add("event", e.Name, "id: "+e.Id, "time: "+e.Time, "owner: "+e.Owner, "store: "+textIf(e.StoreDeclared, "declared"),
-			"replaces: "+textIf(e.Replaces, "true"), "each: "+spec.DescribeEach(e))
+		add("event", e.Name, "id: "+e.Id, "time: "+e.Time, "owner: "+e.Owner,
+			"store: "+textIf(!e.StoreDeclared && e.Parent == "", "all"), "replaces: "+textIf(e.Replaces, "true"),
+			"each: "+spec.DescribeEach(e))
 		for _, f := range e.Fields {
 			if f.Origin != 0 { // the parent lists it
 				continue

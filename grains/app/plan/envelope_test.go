@@ -11,9 +11,10 @@ const wrappable = `
 app: a
 edition: 2
 events:
-  pay: {fields: {id: string, type: string, shop: string, card: string, cents: int, lines: [{card: string}]}, id: id}
+  pay: {fields: {id: string, type: string, shop: string, card: string, cents: int, lines: [{card: string}]}, id: id,
+    store: all}
   dispute: {fields: {type: string, pay: string}}
-  order: {fields: {card: string, note: string, lines: [{sku: string}]}, store: declared}
+  order: {fields: {card: string, note: string, lines: [{sku: string}]}}
 labels: {fraud: {of: pay, by: dispute.pay}}
 entities:
   card: {key: card, features: {n: {count: pay}}}
@@ -53,7 +54,7 @@ func TestSizeLimitAppliesToWhatIsStored(t *testing.T) {
 		{"order", with("other", MaxSentBytes), "at most 4194304"},
 		{"order", with("note", MaxEventBytes), "declared members have 65558 bytes"},
 		{"order", deep, "not valid JSON"},
-		{"pay", with("other", MaxEventBytes), "with store: declared"},
+		{"pay", with("other", MaxEventBytes), "without store: all"},
 	} {
 		_, fault := v.Event(c.event).Check(c.text, time.Now())
 		if (fault == nil) != (c.want == "") || fault != nil && !strings.Contains(fault.Reason, c.want) {

@@ -10,8 +10,8 @@ import (
 // The gateway, the lookups and the turn get the same message if one node runs them all. The first leaves its row for
 // the others. A collision only costs another parse.
 
-// maxParsedBytes bounds the memory of the rows that no turn takes, such as those of forwarded events.
-const maxParsedBytes = 4 << 10
+// MaxSharedBytes bounds the memory of the rows that no turn takes, such as those of forwarded events.
+const MaxSharedBytes = 4 << 10
 
 type parsed struct {
 	message *pb.Event
@@ -30,7 +30,7 @@ func parsedSlot(m *pb.Event) *atomic.Pointer[parsed] {
 
 // Share offers the row of a message to its later readers. Neither may be modified afterwards.
 func (e *Event) Share(m *pb.Event, row Row) {
-	if len(m.Json) <= maxParsedBytes {
+	if len(m.Json) <= MaxSharedBytes {
 		parsedSlot(m).Store(&parsed{message: m, event: e, row: row})
 	}
 }

@@ -75,7 +75,7 @@ func TestCheckNamesTheField(t *testing.T) {
 		`[{}]`:                          "the event must be a JSON object",
 		`{"n":1`:                        "the event is not valid JSON",
 		"{\"other\":\"\xff\"}":          "the event is not UTF-8",
-		strings.Repeat(long, 110):       "the event has 66000 bytes",
+		strings.Repeat(long, 7000):      "the event has 4200000 bytes",
 	} {
 		if _, fault := e.Check(text, now); fault == nil || !strings.HasPrefix(fault.Error(), want) {
 			t.Errorf("%.40s: got %v, want %s", text, fault, want)

@@ -89,7 +89,7 @@ func event() node {
 		"time":   reference().doc("The field with the event time. The default is the time of arrival."),
 		"owner":  reference().doc("The entity or role that stores the events."),
 		"store": enum("all", "declared").
-			doc("With declared, the JSON members that no field reads are not stored. The default is all."),
+			doc("With all, the JSON members that no field reads are stored too. The default is declared."),
 		"replaces": flag().doc("Each event is a key's whole current record, so an absent field clears its last value."),
 		"alias":    oneOrMore(alias()).doc("Gives another event a further id, such as a provider's id of a payment."),
 	}, "fields")

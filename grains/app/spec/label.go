@@ -1,6 +1,7 @@
 package spec
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -134,6 +135,11 @@ func (p *parser) implicitSource(name *yaml.Node, of *appv1.EventSpec) *appv1.Lab
 	}
 	event := &appv1.EventSpec{Name: LabelEvent(name.Value), Time: LabelTimeField, Implicit: true,
 		Fields: []*appv1.Field{id, {Name: LabelValueField, Type: typeBool}, {Name: LabelTimeField, Type: typeTime}}}
+	// The event has no entry in the file, so it follows the sent event from which the labelled one comes.
+	for of.Parent != "" || of.ShownBy != "" {
+		of = Find(p.spec.Events, cmp.Or(of.Parent, of.ShownBy))
+	}
+	event.StoreDeclared = of.StoreDeclared
 	p.unique(name, event.Name, Names(p.spec.Events))
 	p.spec.Events = append(p.spec.Events, event)
 	return &appv1.LabelSource{Event: event.Name, Field: LabelIDField, Value: "!has(value) || value"}

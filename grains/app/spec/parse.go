@@ -250,7 +250,7 @@ func (p *parser) event(e pair) map[string]*yaml.Node {
 
 func (p *parser) storesDeclared(n *yaml.Node) bool {
 	if n == nil {
-		return false
+		return true
 	}
 	value := p.text(n, "store")
 	if value != "all" && value != "declared" {

@@ -77,10 +77,10 @@ labels: {back: {of: pay, by: refund.pay, amount: refund.cents}}
 entities: {card: {key: card, features: {n: {sum: back.amount}}}}
 sources: {s: {verify: %s, events: {A: refund, B: refund}}}`
 	for _, c := range []struct{ key, scheme, want string }{
-		{"", "adyen", "[] <nil>"},
-		{"", "stripe", "[] <nil>"},
+		{"store: all", "adyen", "[] <nil>"},
+		{"store: all", "stripe", "[] <nil>"},
 		{"", "standard", "add id: FIELD"},
-		{"store: declared", "adyen", "add a field with from: NotificationRequestItem.eventCode"},
+		{"", "adyen", "add a field with from: NotificationRequestItem.eventCode"},
 		{"id: ref", "adyen", "[] line 8, column 11: the id of refund is pspReference, which A and B may share"},
 	} {
 		_, warnings, err := spec.Check(fmt.Sprintf(file, c.key, c.scheme), nil)

@@ -34,7 +34,8 @@ func harmsOf(app *pb.App, next *plan.Version) []string {
 	before, after := app.Active.Spec, next.Spec
 	return slices.Concat(decisionHarms(before, after), labelHarms(before, after), resetHarms(app.Active, next),
 		eventHarms(before, after), ownerHarms(app, next.Version), entityHarms(before, after), sourceHarms(before, after),
-		rankHarms(before, after), timerHarms(before, after), actorHarms(before, after), endpointHarms(before, after))
+		rankHarms(before, after), timerHarms(before, after), actorHarms(before, after), endpointHarms(before, after),
+		storeHarms(before, after))
 }
 
 func decisionHarms(before, after *appv1.Spec) (harms texts) {

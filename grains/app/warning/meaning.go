@@ -36,7 +36,7 @@ func OfMeaning(before, after *plan.Version, recent Sampler) (harms, warnings []s
 			switch {
 			case err != nil && len(sample) == 0:
 				harms = append(harms, c.text+"; the recent events could not be read")
-			case n > 0, c.refuses() && hasNewDefaults(before, after):
+			case n > 0, (c.refuses() || c.isDefault) && hasNewDefaults(before, after):
 				harms = append(harms, text)
 			case c.refuses():
 				warnings = append(warnings, text)
@@ -81,6 +81,7 @@ func definitionHarms(before, after *plan.Version) (harms texts) {
 		switch {
 		case hasNewEdition(before, after) && slices.ContainsFunc(earlier, truncated):
 			harms.add("in the %s %s, dividing integers no longer truncates, so 1 / 2 becomes 0.5 instead of 0", c.Item, c.Name)
+		case c.Item == "event": // only its store has a new default, which has a check
 		case hasNewDefaults(before, after) && c.Action == "change" && (before.Source == after.Source || c.Item == "label"):
 			harms.add("with the new defaults, the %s %s is read as {%s}", c.Item, c.Name, c.Detail)
 		}
@@ -94,6 +95,8 @@ const wouldRefuse, wouldChange = "would have refused", "would have changed"
 type check struct {
 	text, verb string
 	affects    func(Stored) bool
+	// isDefault says that it is a harm with new defaults even if it affects no recent event.
+	isDefault bool
 }
 
 func (c check) refuses() bool { return c.verb == wouldRefuse }
@@ -111,6 +114,9 @@ func (c check) count(sample []Stored) (n int) {
 func newChecks(old, e *plan.Event) (checks []check) {
 	if old == nil || e.Timer != nil || e.ShownBy != "" {
 		return nil
+	}
+	if e.StoreDeclared && !old.StoreDeclared {
+		checks = append(checks, storeCheck(e))
 	}
 	for i, f := range e.Fields {
 		if f.Origin != 0 { // the parent checks it
@@ -145,18 +151,18 @@ type field struct {
 
 func (f field) checks() (checks []check) {
 	if f.now.Required && !f.was.GetRequired() {
-		checks = append(checks, check{f.name + " becomes required" + because(f.now.RequiredBy, "reads"), wouldRefuse,
-			func(s Stored) bool { return slices.Contains(f.values(s), nil) }})
+		checks = append(checks, check{text: f.name + " becomes required" + because(f.now.RequiredBy, "reads"),
+			verb: wouldRefuse, affects: func(s Stored) bool { return slices.Contains(f.values(s), nil) }})
 	}
 	if f.now.SummedBy != "" && f.was.GetSummedBy() == "" {
 		text := f.name + " may no longer be negative without signed: true" + because(f.now.SummedBy, "sums")
-		checks = append(checks, check{text, wouldRefuse,
-			func(s Stored) bool { return !s.History && slices.ContainsFunc(flatten(f.values(s)), isNegative) }})
+		checks = append(checks, check{text: text, verb: wouldRefuse,
+			affects: func(s Stored) bool { return !s.History && slices.ContainsFunc(flatten(f.values(s)), isNegative) }})
 	}
 	hasTexts := f.was.GetType() == appv1.Type_TYPE_STRING || f.was.GetElement() == appv1.Type_TYPE_STRING
 	if f.trims && hasTexts && f.was.Value == "" {
-		checks = append(checks, check{f.name + " is trimmed, and is absent if it is empty", wouldChange,
-			func(s Stored) bool { return slices.ContainsFunc(flatten(f.oldValues(s)), isUntrimmed) }})
+		checks = append(checks, check{text: f.name + " is trimmed, and is absent if it is empty", verb: wouldChange,
+			affects: func(s Stored) bool { return slices.ContainsFunc(flatten(f.oldValues(s)), isUntrimmed) }})
 	}
 	for _, m := range f.now.Members {
 		checks = append(checks, field{f.name + "." + m.Name, m, spec.Find(f.was.GetMembers(), m.Name), f.trims,

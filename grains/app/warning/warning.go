@@ -9,7 +9,6 @@ import (
 
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/grains/app/spec"
-	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
@@ -23,7 +22,7 @@ func OfVersion(app *pb.App, r plan.Resolution) []string {
 	before, after := app.Active.GetSpec(), r.Version.Spec
 	warnings := slices.Concat(expiryWarnings(app.Active, r.Version), storeWarnings(before, after),
 		timerWarnings(app, r.Version), listenerWarnings(before, after), OfLines(r.Version), listWarnings(before, after),
-		filledFromListWarnings(before, r))
+		filledFromListWarnings(before, r), OfNewFields(before, after))
 	if app.Pending != nil && r.Since != app.Backfill.GetSince() {
 		warnings = append(warnings, fmt.Sprintf("this cancels the backfill of version %d", app.Pending.Number))
 	}
@@ -42,16 +41,6 @@ func expiryWarnings(active, next *pb.Version) (warnings texts) {
 				warnings.add("%s are stored with their %s, and deleted with it after %s idle", events, name,
 					spec.FormatMicros(ttl))
 			}
-		}
-	}
-	return warnings
-}
-
-// storeWarnings takes the active spec, which may be nil, and the new one.
-func storeWarnings(before, after *appv1.Spec) (warnings texts) {
-	for _, old := range before.GetEvents() {
-		if !old.StoreDeclared && spec.Find(after.Events, old.Name).GetStoreDeclared() {
-			warnings.add("the %s events that are already stored keep their undeclared members", old.Name)
 		}
 	}
 	return warnings

@@ -29,8 +29,9 @@ func resolve(t testing.TB, app *pb.App, text string) plan.Resolution {
 }
 
 func TestStoredMembersStay(t *testing.T) {
-	app := &pb.App{Active: resolve(t, &pb.App{}, file).Version}
-	declared := resolve(t, app, strings.Replace(file, "time: at}", "time: at, store: declared}", 1))
+	whole := strings.Replace(file, "time: at}", "time: at, store: all}", 1)
+	app := &pb.App{Active: resolve(t, &pb.App{}, whole).Version}
+	declared := resolve(t, app, file)
 	if got := fmt.Sprint(OfVersion(app, declared)); !strings.Contains(got, "keep their undeclared members") {
 		t.Errorf("got %s", got)
 	}

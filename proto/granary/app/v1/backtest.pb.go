@@ -250,7 +250,7 @@ type ChangedDecision struct {
 	Rule string `protobuf:"bytes,6,opt,name=rule,proto3" json:"rule,omitempty"`
 	// The event's label, if it is known.
 	Label *bool `protobuf:"varint,7,opt,name=label,proto3,oneof" json:"label,omitempty"`
-	// The event as it came.
+	// The event as it is stored.
 	Json string `protobuf:"bytes,8,opt,name=json,proto3" json:"json,omitempty"`
 	// The active version's outcome in the backtest, if any.
 	ActiveOutcome string `protobuf:"bytes,9,opt,name=active_outcome,json=activeOutcome,proto3" json:"active_outcome,omitempty"`

@@ -513,7 +513,7 @@ type Decided struct {
 	App string `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
 	// The type of the event.
 	Event string `protobuf:"bytes,2,opt,name=event,proto3" json:"event,omitempty"`
-	// The event as it came.
+	// The event as it is stored.
 	Json string `protobuf:"bytes,3,opt,name=json,proto3" json:"json,omitempty"`
 	// The event time.
 	Time *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=time,proto3" json:"time,omitempty"`

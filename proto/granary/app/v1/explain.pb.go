@@ -91,7 +91,7 @@ type ExplainDecisionResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The type of the event.
 	Event string `protobuf:"bytes,1,opt,name=event,proto3" json:"event,omitempty"`
-	// The event as it came.
+	// The event as it is stored.
 	Json string `protobuf:"bytes,2,opt,name=json,proto3" json:"json,omitempty"`
 	// The event time.
 	Time *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=time,proto3" json:"time,omitempty"`

@@ -172,6 +172,8 @@ type GetAppStatsResponse struct {
 	Timers *TimerStatus `protobuf:"bytes,12,opt,name=timers,proto3" json:"timers,omitempty"`
 	// The subscriptions that feed the app, ordered by name.
 	Subscriptions []*SubscriptionFeed `protobuf:"bytes,13,rep,name=subscriptions,proto3" json:"subscriptions,omitempty"`
+	// The undeclared members that were not stored in the last 30 days, ordered by type of event.
+	Dropped       []*DroppedMembers `protobuf:"bytes,14,rep,name=dropped,proto3" json:"dropped,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -297,6 +299,68 @@ func (x *GetAppStatsResponse) GetSubscriptions() []*SubscriptionFeed {
 	return nil
 }
 
+func (x *GetAppStatsResponse) GetDropped() []*DroppedMembers {
+	if x != nil {
+		return x.Dropped
+	}
+	return nil
+}
+
+// DroppedMembers names the members that one type of event has had, and that no field reads.
+type DroppedMembers struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The type of event.
+	Event string `protobuf:"bytes,1,opt,name=event,proto3" json:"event,omitempty"`
+	// At most 128 sorted paths, such as card.cvc. A final * stands for names that may be data, or that had no room.
+	Names         []string `protobuf:"bytes,2,rep,name=names,proto3" json:"names,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DroppedMembers) Reset() {
+	*x = DroppedMembers{}
+	mi := &file_granary_app_v1_stats_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DroppedMembers) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DroppedMembers) ProtoMessage() {}
+
+func (x *DroppedMembers) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_stats_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DroppedMembers.ProtoReflect.Descriptor instead.
+func (*DroppedMembers) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *DroppedMembers) GetEvent() string {
+	if x != nil {
+		return x.Event
+	}
+	return ""
+}
+
+func (x *DroppedMembers) GetNames() []string {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
 // SubscriptionFeed is the progress of a subscription that feeds an app.
 type SubscriptionFeed struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -322,7 +386,7 @@ type SubscriptionFeed struct {
 
 func (x *SubscriptionFeed) Reset() {
 	*x = SubscriptionFeed{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[2]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -334,7 +398,7 @@ func (x *SubscriptionFeed) String() string {
 func (*SubscriptionFeed) ProtoMessage() {}
 
 func (x *SubscriptionFeed) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[2]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -347,7 +411,7 @@ func (x *SubscriptionFeed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscriptionFeed.ProtoReflect.Descriptor instead.
 func (*SubscriptionFeed) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{2}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *SubscriptionFeed) GetName() string {
@@ -431,7 +495,7 @@ type Feed struct {
 
 func (x *Feed) Reset() {
 	*x = Feed{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[3]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -443,7 +507,7 @@ func (x *Feed) String() string {
 func (*Feed) ProtoMessage() {}
 
 func (x *Feed) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[3]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -456,7 +520,7 @@ func (x *Feed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Feed.ProtoReflect.Descriptor instead.
 func (*Feed) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{3}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Feed) GetEvent() string {
@@ -530,7 +594,7 @@ type FeedChanges struct {
 
 func (x *FeedChanges) Reset() {
 	*x = FeedChanges{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[4]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -542,7 +606,7 @@ func (x *FeedChanges) String() string {
 func (*FeedChanges) ProtoMessage() {}
 
 func (x *FeedChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[4]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -555,7 +619,7 @@ func (x *FeedChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FeedChanges.ProtoReflect.Descriptor instead.
 func (*FeedChanges) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{4}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *FeedChanges) GetAdded() int64 {
@@ -596,7 +660,7 @@ type SourceStats struct {
 
 func (x *SourceStats) Reset() {
 	*x = SourceStats{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[5]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -608,7 +672,7 @@ func (x *SourceStats) String() string {
 func (*SourceStats) ProtoMessage() {}
 
 func (x *SourceStats) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[5]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -621,7 +685,7 @@ func (x *SourceStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceStats.ProtoReflect.Descriptor instead.
 func (*SourceStats) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{5}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *SourceStats) GetName() string {
@@ -669,7 +733,7 @@ type SourceCount struct {
 
 func (x *SourceCount) Reset() {
 	*x = SourceCount{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[6]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -681,7 +745,7 @@ func (x *SourceCount) String() string {
 func (*SourceCount) ProtoMessage() {}
 
 func (x *SourceCount) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[6]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -694,7 +758,7 @@ func (x *SourceCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceCount.ProtoReflect.Descriptor instead.
 func (*SourceCount) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{6}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *SourceCount) GetType() string {
@@ -740,7 +804,7 @@ type DayStats struct {
 
 func (x *DayStats) Reset() {
 	*x = DayStats{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[7]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -752,7 +816,7 @@ func (x *DayStats) String() string {
 func (*DayStats) ProtoMessage() {}
 
 func (x *DayStats) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[7]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -765,7 +829,7 @@ func (x *DayStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DayStats.ProtoReflect.Descriptor instead.
 func (*DayStats) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{7}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *DayStats) GetDay() string {
@@ -818,7 +882,7 @@ type FaultStats struct {
 
 func (x *FaultStats) Reset() {
 	*x = FaultStats{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[8]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -830,7 +894,7 @@ func (x *FaultStats) String() string {
 func (*FaultStats) ProtoMessage() {}
 
 func (x *FaultStats) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[8]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -843,7 +907,7 @@ func (x *FaultStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FaultStats.ProtoReflect.Descriptor instead.
 func (*FaultStats) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{8}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *FaultStats) GetEvent() string {
@@ -929,7 +993,7 @@ type NamedCount struct {
 
 func (x *NamedCount) Reset() {
 	*x = NamedCount{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[9]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -941,7 +1005,7 @@ func (x *NamedCount) String() string {
 func (*NamedCount) ProtoMessage() {}
 
 func (x *NamedCount) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[9]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -954,7 +1018,7 @@ func (x *NamedCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamedCount.ProtoReflect.Descriptor instead.
 func (*NamedCount) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{9}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *NamedCount) GetName() string {
@@ -984,7 +1048,7 @@ type Hits struct {
 
 func (x *Hits) Reset() {
 	*x = Hits{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[10]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -996,7 +1060,7 @@ func (x *Hits) String() string {
 func (*Hits) ProtoMessage() {}
 
 func (x *Hits) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[10]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1009,7 +1073,7 @@ func (x *Hits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hits.ProtoReflect.Descriptor instead.
 func (*Hits) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{10}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Hits) GetCount() int64 {
@@ -1045,7 +1109,7 @@ type LabelHits struct {
 
 func (x *LabelHits) Reset() {
 	*x = LabelHits{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[11]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1057,7 +1121,7 @@ func (x *LabelHits) String() string {
 func (*LabelHits) ProtoMessage() {}
 
 func (x *LabelHits) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[11]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1070,7 +1134,7 @@ func (x *LabelHits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LabelHits.ProtoReflect.Descriptor instead.
 func (*LabelHits) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{11}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *LabelHits) GetLabel() string {
@@ -1137,7 +1201,7 @@ type DecisionStats struct {
 
 func (x *DecisionStats) Reset() {
 	*x = DecisionStats{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[12]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1149,7 +1213,7 @@ func (x *DecisionStats) String() string {
 func (*DecisionStats) ProtoMessage() {}
 
 func (x *DecisionStats) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[12]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1162,7 +1226,7 @@ func (x *DecisionStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DecisionStats.ProtoReflect.Descriptor instead.
 func (*DecisionStats) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{12}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *DecisionStats) GetVersion() uint32 {
@@ -1248,7 +1312,7 @@ type OutcomeStats struct {
 
 func (x *OutcomeStats) Reset() {
 	*x = OutcomeStats{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[13]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1260,7 +1324,7 @@ func (x *OutcomeStats) String() string {
 func (*OutcomeStats) ProtoMessage() {}
 
 func (x *OutcomeStats) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[13]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1273,7 +1337,7 @@ func (x *OutcomeStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutcomeStats.ProtoReflect.Descriptor instead.
 func (*OutcomeStats) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{13}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *OutcomeStats) GetOutcome() string {
@@ -1313,7 +1377,7 @@ type RuleStats struct {
 
 func (x *RuleStats) Reset() {
 	*x = RuleStats{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[14]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1325,7 +1389,7 @@ func (x *RuleStats) String() string {
 func (*RuleStats) ProtoMessage() {}
 
 func (x *RuleStats) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[14]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1338,7 +1402,7 @@ func (x *RuleStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleStats.ProtoReflect.Descriptor instead.
 func (*RuleStats) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{14}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RuleStats) GetRule() string {
@@ -1405,7 +1469,7 @@ type ListStats struct {
 
 func (x *ListStats) Reset() {
 	*x = ListStats{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[15]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1417,7 +1481,7 @@ func (x *ListStats) String() string {
 func (*ListStats) ProtoMessage() {}
 
 func (x *ListStats) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[15]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1430,7 +1494,7 @@ func (x *ListStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListStats.ProtoReflect.Descriptor instead.
 func (*ListStats) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{15}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ListStats) GetRule() string {
@@ -1469,7 +1533,7 @@ type ShadowStats struct {
 
 func (x *ShadowStats) Reset() {
 	*x = ShadowStats{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[16]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1481,7 +1545,7 @@ func (x *ShadowStats) String() string {
 func (*ShadowStats) ProtoMessage() {}
 
 func (x *ShadowStats) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[16]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1494,7 +1558,7 @@ func (x *ShadowStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShadowStats.ProtoReflect.Descriptor instead.
 func (*ShadowStats) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{16}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ShadowStats) GetLive() string {
@@ -1553,7 +1617,7 @@ type ModelStats struct {
 
 func (x *ModelStats) Reset() {
 	*x = ModelStats{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[17]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1565,7 +1629,7 @@ func (x *ModelStats) String() string {
 func (*ModelStats) ProtoMessage() {}
 
 func (x *ModelStats) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[17]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1578,7 +1642,7 @@ func (x *ModelStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelStats.ProtoReflect.Descriptor instead.
 func (*ModelStats) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{17}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ModelStats) GetModel() string {
@@ -1711,7 +1775,7 @@ type Period struct {
 
 func (x *Period) Reset() {
 	*x = Period{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[18]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1723,7 +1787,7 @@ func (x *Period) String() string {
 func (*Period) ProtoMessage() {}
 
 func (x *Period) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[18]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1736,7 +1800,7 @@ func (x *Period) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Period.ProtoReflect.Descriptor instead.
 func (*Period) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{18}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Period) GetFirstDay() string {
@@ -1850,7 +1914,7 @@ type Drift struct {
 
 func (x *Drift) Reset() {
 	*x = Drift{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[19]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1862,7 +1926,7 @@ func (x *Drift) String() string {
 func (*Drift) ProtoMessage() {}
 
 func (x *Drift) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[19]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1875,7 +1939,7 @@ func (x *Drift) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drift.ProtoReflect.Descriptor instead.
 func (*Drift) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{19}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Drift) GetPsi() float64 {
@@ -1921,7 +1985,7 @@ type TrainerStats struct {
 
 func (x *TrainerStats) Reset() {
 	*x = TrainerStats{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[20]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1933,7 +1997,7 @@ func (x *TrainerStats) String() string {
 func (*TrainerStats) ProtoMessage() {}
 
 func (x *TrainerStats) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[20]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1946,7 +2010,7 @@ func (x *TrainerStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrainerStats.ProtoReflect.Descriptor instead.
 func (*TrainerStats) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{20}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *TrainerStats) GetTrainings() int64 {
@@ -2034,7 +2098,7 @@ type InputStats struct {
 
 func (x *InputStats) Reset() {
 	*x = InputStats{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[21]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2046,7 +2110,7 @@ func (x *InputStats) String() string {
 func (*InputStats) ProtoMessage() {}
 
 func (x *InputStats) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[21]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2059,7 +2123,7 @@ func (x *InputStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputStats.ProtoReflect.Descriptor instead.
 func (*InputStats) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{21}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *InputStats) GetInput() string {
@@ -2108,7 +2172,7 @@ type TimerStatus struct {
 
 func (x *TimerStatus) Reset() {
 	*x = TimerStatus{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[22]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2120,7 +2184,7 @@ func (x *TimerStatus) String() string {
 func (*TimerStatus) ProtoMessage() {}
 
 func (x *TimerStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[22]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2133,7 +2197,7 @@ func (x *TimerStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimerStatus.ProtoReflect.Descriptor instead.
 func (*TimerStatus) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{22}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *TimerStatus) GetDue() uint64 {
@@ -2200,7 +2264,7 @@ const file_granary_app_v1_stats_proto_rawDesc = "" +
 	"\x12GetAppStatsRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x0e\n" +
 	"\x02by\x18\x02 \x01(\tR\x02by\x12\x12\n" +
-	"\x04days\x18\x03 \x01(\rR\x04days\"\xc8\x05\n" +
+	"\x04days\x18\x03 \x01(\rR\x04days\"\x82\x06\n" +
 	"\x13GetAppStatsResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12;\n" +
 	"\tdecisions\x18\x02 \x03(\v2\x1d.granary.app.v1.DecisionStatsR\tdecisions\x122\n" +
@@ -2215,7 +2279,11 @@ const file_granary_app_v1_stats_proto_rawDesc = "" +
 	" \x03(\v2\x1b.granary.app.v1.SourceStatsR\asources\x12*\n" +
 	"\x05feeds\x18\v \x03(\v2\x14.granary.app.v1.FeedR\x05feeds\x123\n" +
 	"\x06timers\x18\f \x01(\v2\x1b.granary.app.v1.TimerStatusR\x06timers\x12F\n" +
-	"\rsubscriptions\x18\r \x03(\v2 .granary.app.v1.SubscriptionFeedR\rsubscriptions\"\xe0\x01\n" +
+	"\rsubscriptions\x18\r \x03(\v2 .granary.app.v1.SubscriptionFeedR\rsubscriptions\x128\n" +
+	"\adropped\x18\x0e \x03(\v2\x1e.granary.app.v1.DroppedMembersR\adropped\"<\n" +
+	"\x0eDroppedMembers\x12\x14\n" +
+	"\x05event\x18\x01 \x01(\tR\x05event\x12\x14\n" +
+	"\x05names\x18\x02 \x03(\tR\x05names\"\xe0\x01\n" +
 	"\x10SubscriptionFeed\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06stream\x18\x02 \x01(\tR\x06stream\x12\x14\n" +
@@ -2403,90 +2471,92 @@ func file_granary_app_v1_stats_proto_rawDescGZIP() []byte {
 }
 
 var file_granary_app_v1_stats_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_granary_app_v1_stats_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
+var file_granary_app_v1_stats_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
 var file_granary_app_v1_stats_proto_goTypes = []any{
 	(Fault)(0),                    // 0: granary.app.v1.Fault
 	(*GetAppStatsRequest)(nil),    // 1: granary.app.v1.GetAppStatsRequest
 	(*GetAppStatsResponse)(nil),   // 2: granary.app.v1.GetAppStatsResponse
-	(*SubscriptionFeed)(nil),      // 3: granary.app.v1.SubscriptionFeed
-	(*Feed)(nil),                  // 4: granary.app.v1.Feed
-	(*FeedChanges)(nil),           // 5: granary.app.v1.FeedChanges
-	(*SourceStats)(nil),           // 6: granary.app.v1.SourceStats
-	(*SourceCount)(nil),           // 7: granary.app.v1.SourceCount
-	(*DayStats)(nil),              // 8: granary.app.v1.DayStats
-	(*FaultStats)(nil),            // 9: granary.app.v1.FaultStats
-	(*NamedCount)(nil),            // 10: granary.app.v1.NamedCount
-	(*Hits)(nil),                  // 11: granary.app.v1.Hits
-	(*LabelHits)(nil),             // 12: granary.app.v1.LabelHits
-	(*DecisionStats)(nil),         // 13: granary.app.v1.DecisionStats
-	(*OutcomeStats)(nil),          // 14: granary.app.v1.OutcomeStats
-	(*RuleStats)(nil),             // 15: granary.app.v1.RuleStats
-	(*ListStats)(nil),             // 16: granary.app.v1.ListStats
-	(*ShadowStats)(nil),           // 17: granary.app.v1.ShadowStats
-	(*ModelStats)(nil),            // 18: granary.app.v1.ModelStats
-	(*Period)(nil),                // 19: granary.app.v1.Period
-	(*Drift)(nil),                 // 20: granary.app.v1.Drift
-	(*TrainerStats)(nil),          // 21: granary.app.v1.TrainerStats
-	(*InputStats)(nil),            // 22: granary.app.v1.InputStats
-	(*TimerStatus)(nil),           // 23: granary.app.v1.TimerStatus
-	(*Experiment)(nil),            // 24: granary.app.v1.Experiment
-	(*timestamppb.Timestamp)(nil), // 25: google.protobuf.Timestamp
-	(*ModelHistory)(nil),          // 26: granary.app.v1.ModelHistory
+	(*DroppedMembers)(nil),        // 3: granary.app.v1.DroppedMembers
+	(*SubscriptionFeed)(nil),      // 4: granary.app.v1.SubscriptionFeed
+	(*Feed)(nil),                  // 5: granary.app.v1.Feed
+	(*FeedChanges)(nil),           // 6: granary.app.v1.FeedChanges
+	(*SourceStats)(nil),           // 7: granary.app.v1.SourceStats
+	(*SourceCount)(nil),           // 8: granary.app.v1.SourceCount
+	(*DayStats)(nil),              // 9: granary.app.v1.DayStats
+	(*FaultStats)(nil),            // 10: granary.app.v1.FaultStats
+	(*NamedCount)(nil),            // 11: granary.app.v1.NamedCount
+	(*Hits)(nil),                  // 12: granary.app.v1.Hits
+	(*LabelHits)(nil),             // 13: granary.app.v1.LabelHits
+	(*DecisionStats)(nil),         // 14: granary.app.v1.DecisionStats
+	(*OutcomeStats)(nil),          // 15: granary.app.v1.OutcomeStats
+	(*RuleStats)(nil),             // 16: granary.app.v1.RuleStats
+	(*ListStats)(nil),             // 17: granary.app.v1.ListStats
+	(*ShadowStats)(nil),           // 18: granary.app.v1.ShadowStats
+	(*ModelStats)(nil),            // 19: granary.app.v1.ModelStats
+	(*Period)(nil),                // 20: granary.app.v1.Period
+	(*Drift)(nil),                 // 21: granary.app.v1.Drift
+	(*TrainerStats)(nil),          // 22: granary.app.v1.TrainerStats
+	(*InputStats)(nil),            // 23: granary.app.v1.InputStats
+	(*TimerStatus)(nil),           // 24: granary.app.v1.TimerStatus
+	(*Experiment)(nil),            // 25: granary.app.v1.Experiment
+	(*timestamppb.Timestamp)(nil), // 26: google.protobuf.Timestamp
+	(*ModelHistory)(nil),          // 27: granary.app.v1.ModelHistory
 }
 var file_granary_app_v1_stats_proto_depIdxs = []int32{
-	13, // 0: granary.app.v1.GetAppStatsResponse.decisions:type_name -> granary.app.v1.DecisionStats
-	18, // 1: granary.app.v1.GetAppStatsResponse.models:type_name -> granary.app.v1.ModelStats
-	10, // 2: granary.app.v1.GetAppStatsResponse.unmatched_labels:type_name -> granary.app.v1.NamedCount
-	10, // 3: granary.app.v1.GetAppStatsResponse.repeated_ids:type_name -> granary.app.v1.NamedCount
-	9,  // 4: granary.app.v1.GetAppStatsResponse.faults:type_name -> granary.app.v1.FaultStats
-	24, // 5: granary.app.v1.GetAppStatsResponse.experiments:type_name -> granary.app.v1.Experiment
-	8,  // 6: granary.app.v1.GetAppStatsResponse.days:type_name -> granary.app.v1.DayStats
-	6,  // 7: granary.app.v1.GetAppStatsResponse.sources:type_name -> granary.app.v1.SourceStats
-	4,  // 8: granary.app.v1.GetAppStatsResponse.feeds:type_name -> granary.app.v1.Feed
-	23, // 9: granary.app.v1.GetAppStatsResponse.timers:type_name -> granary.app.v1.TimerStatus
-	3,  // 10: granary.app.v1.GetAppStatsResponse.subscriptions:type_name -> granary.app.v1.SubscriptionFeed
-	25, // 11: granary.app.v1.Feed.time:type_name -> google.protobuf.Timestamp
-	5,  // 12: granary.app.v1.Feed.changes:type_name -> granary.app.v1.FeedChanges
-	10, // 13: granary.app.v1.FeedChanges.features:type_name -> granary.app.v1.NamedCount
-	7,  // 14: granary.app.v1.SourceStats.counts:type_name -> granary.app.v1.SourceCount
-	25, // 15: granary.app.v1.SourceCount.last_time:type_name -> google.protobuf.Timestamp
-	14, // 16: granary.app.v1.DayStats.outcomes:type_name -> granary.app.v1.OutcomeStats
-	0,  // 17: granary.app.v1.FaultStats.fault:type_name -> granary.app.v1.Fault
-	25, // 18: granary.app.v1.FaultStats.start_time:type_name -> google.protobuf.Timestamp
-	25, // 19: granary.app.v1.FaultStats.end_time:type_name -> google.protobuf.Timestamp
-	12, // 20: granary.app.v1.Hits.labels:type_name -> granary.app.v1.LabelHits
-	11, // 21: granary.app.v1.DecisionStats.total:type_name -> granary.app.v1.Hits
-	11, // 22: granary.app.v1.DecisionStats.degraded:type_name -> granary.app.v1.Hits
-	14, // 23: granary.app.v1.DecisionStats.outcomes:type_name -> granary.app.v1.OutcomeStats
-	15, // 24: granary.app.v1.DecisionStats.rules:type_name -> granary.app.v1.RuleStats
-	16, // 25: granary.app.v1.DecisionStats.lists:type_name -> granary.app.v1.ListStats
-	17, // 26: granary.app.v1.DecisionStats.shadow:type_name -> granary.app.v1.ShadowStats
-	11, // 27: granary.app.v1.DecisionStats.stopped:type_name -> granary.app.v1.Hits
-	11, // 28: granary.app.v1.DecisionStats.held_out:type_name -> granary.app.v1.Hits
-	11, // 29: granary.app.v1.OutcomeStats.hits:type_name -> granary.app.v1.Hits
-	11, // 30: granary.app.v1.RuleStats.decided:type_name -> granary.app.v1.Hits
-	11, // 31: granary.app.v1.RuleStats.matched:type_name -> granary.app.v1.Hits
-	11, // 32: granary.app.v1.RuleStats.failed:type_name -> granary.app.v1.Hits
-	14, // 33: granary.app.v1.RuleStats.changed:type_name -> granary.app.v1.OutcomeStats
-	11, // 34: granary.app.v1.RuleStats.untrained:type_name -> granary.app.v1.Hits
-	11, // 35: granary.app.v1.ListStats.hits:type_name -> granary.app.v1.Hits
-	11, // 36: granary.app.v1.ShadowStats.hits:type_name -> granary.app.v1.Hits
-	19, // 37: granary.app.v1.ModelStats.overall:type_name -> granary.app.v1.Period
-	19, // 38: granary.app.v1.ModelStats.recent:type_name -> granary.app.v1.Period
-	19, // 39: granary.app.v1.ModelStats.periods:type_name -> granary.app.v1.Period
-	21, // 40: granary.app.v1.ModelStats.trainer:type_name -> granary.app.v1.TrainerStats
-	22, // 41: granary.app.v1.ModelStats.inputs:type_name -> granary.app.v1.InputStats
-	26, // 42: granary.app.v1.ModelStats.history:type_name -> granary.app.v1.ModelHistory
-	20, // 43: granary.app.v1.Period.drift:type_name -> granary.app.v1.Drift
-	25, // 44: granary.app.v1.TrainerStats.train_time:type_name -> google.protobuf.Timestamp
-	25, // 45: granary.app.v1.TrainerStats.recent_time:type_name -> google.protobuf.Timestamp
-	20, // 46: granary.app.v1.InputStats.drift:type_name -> granary.app.v1.Drift
-	25, // 47: granary.app.v1.TimerStatus.unstarted_time:type_name -> google.protobuf.Timestamp
-	48, // [48:48] is the sub-list for method output_type
-	48, // [48:48] is the sub-list for method input_type
-	48, // [48:48] is the sub-list for extension type_name
-	48, // [48:48] is the sub-list for extension extendee
-	0,  // [0:48] is the sub-list for field type_name
+	14, // 0: granary.app.v1.GetAppStatsResponse.decisions:type_name -> granary.app.v1.DecisionStats
+	19, // 1: granary.app.v1.GetAppStatsResponse.models:type_name -> granary.app.v1.ModelStats
+	11, // 2: granary.app.v1.GetAppStatsResponse.unmatched_labels:type_name -> granary.app.v1.NamedCount
+	11, // 3: granary.app.v1.GetAppStatsResponse.repeated_ids:type_name -> granary.app.v1.NamedCount
+	10, // 4: granary.app.v1.GetAppStatsResponse.faults:type_name -> granary.app.v1.FaultStats
+	25, // 5: granary.app.v1.GetAppStatsResponse.experiments:type_name -> granary.app.v1.Experiment
+	9,  // 6: granary.app.v1.GetAppStatsResponse.days:type_name -> granary.app.v1.DayStats
+	7,  // 7: granary.app.v1.GetAppStatsResponse.sources:type_name -> granary.app.v1.SourceStats
+	5,  // 8: granary.app.v1.GetAppStatsResponse.feeds:type_name -> granary.app.v1.Feed
+	24, // 9: granary.app.v1.GetAppStatsResponse.timers:type_name -> granary.app.v1.TimerStatus
+	4,  // 10: granary.app.v1.GetAppStatsResponse.subscriptions:type_name -> granary.app.v1.SubscriptionFeed
+	3,  // 11: granary.app.v1.GetAppStatsResponse.dropped:type_name -> granary.app.v1.DroppedMembers
+	26, // 12: granary.app.v1.Feed.time:type_name -> google.protobuf.Timestamp
+	6,  // 13: granary.app.v1.Feed.changes:type_name -> granary.app.v1.FeedChanges
+	11, // 14: granary.app.v1.FeedChanges.features:type_name -> granary.app.v1.NamedCount
+	8,  // 15: granary.app.v1.SourceStats.counts:type_name -> granary.app.v1.SourceCount
+	26, // 16: granary.app.v1.SourceCount.last_time:type_name -> google.protobuf.Timestamp
+	15, // 17: granary.app.v1.DayStats.outcomes:type_name -> granary.app.v1.OutcomeStats
+	0,  // 18: granary.app.v1.FaultStats.fault:type_name -> granary.app.v1.Fault
+	26, // 19: granary.app.v1.FaultStats.start_time:type_name -> google.protobuf.Timestamp
+	26, // 20: granary.app.v1.FaultStats.end_time:type_name -> google.protobuf.Timestamp
+	13, // 21: granary.app.v1.Hits.labels:type_name -> granary.app.v1.LabelHits
+	12, // 22: granary.app.v1.DecisionStats.total:type_name -> granary.app.v1.Hits
+	12, // 23: granary.app.v1.DecisionStats.degraded:type_name -> granary.app.v1.Hits
+	15, // 24: granary.app.v1.DecisionStats.outcomes:type_name -> granary.app.v1.OutcomeStats
+	16, // 25: granary.app.v1.DecisionStats.rules:type_name -> granary.app.v1.RuleStats
+	17, // 26: granary.app.v1.DecisionStats.lists:type_name -> granary.app.v1.ListStats
+	18, // 27: granary.app.v1.DecisionStats.shadow:type_name -> granary.app.v1.ShadowStats
+	12, // 28: granary.app.v1.DecisionStats.stopped:type_name -> granary.app.v1.Hits
+	12, // 29: granary.app.v1.DecisionStats.held_out:type_name -> granary.app.v1.Hits
+	12, // 30: granary.app.v1.OutcomeStats.hits:type_name -> granary.app.v1.Hits
+	12, // 31: granary.app.v1.RuleStats.decided:type_name -> granary.app.v1.Hits
+	12, // 32: granary.app.v1.RuleStats.matched:type_name -> granary.app.v1.Hits
+	12, // 33: granary.app.v1.RuleStats.failed:type_name -> granary.app.v1.Hits
+	15, // 34: granary.app.v1.RuleStats.changed:type_name -> granary.app.v1.OutcomeStats
+	12, // 35: granary.app.v1.RuleStats.untrained:type_name -> granary.app.v1.Hits
+	12, // 36: granary.app.v1.ListStats.hits:type_name -> granary.app.v1.Hits
+	12, // 37: granary.app.v1.ShadowStats.hits:type_name -> granary.app.v1.Hits
+	20, // 38: granary.app.v1.ModelStats.overall:type_name -> granary.app.v1.Period
+	20, // 39: granary.app.v1.ModelStats.recent:type_name -> granary.app.v1.Period
+	20, // 40: granary.app.v1.ModelStats.periods:type_name -> granary.app.v1.Period
+	22, // 41: granary.app.v1.ModelStats.trainer:type_name -> granary.app.v1.TrainerStats
+	23, // 42: granary.app.v1.ModelStats.inputs:type_name -> granary.app.v1.InputStats
+	27, // 43: granary.app.v1.ModelStats.history:type_name -> granary.app.v1.ModelHistory
+	21, // 44: granary.app.v1.Period.drift:type_name -> granary.app.v1.Drift
+	26, // 45: granary.app.v1.TrainerStats.train_time:type_name -> google.protobuf.Timestamp
+	26, // 46: granary.app.v1.TrainerStats.recent_time:type_name -> google.protobuf.Timestamp
+	21, // 47: granary.app.v1.InputStats.drift:type_name -> granary.app.v1.Drift
+	26, // 48: granary.app.v1.TimerStatus.unstarted_time:type_name -> google.protobuf.Timestamp
+	49, // [49:49] is the sub-list for method output_type
+	49, // [49:49] is the sub-list for method input_type
+	49, // [49:49] is the sub-list for extension type_name
+	49, // [49:49] is the sub-list for extension extendee
+	0,  // [0:49] is the sub-list for field type_name
 }
 
 func init() { file_granary_app_v1_stats_proto_init() }
@@ -2496,15 +2566,15 @@ func file_granary_app_v1_stats_proto_init() {
 	}
 	file_granary_app_v1_models_proto_init()
 	file_granary_app_v1_rank_proto_init()
-	file_granary_app_v1_stats_proto_msgTypes[8].OneofWrappers = []any{}
-	file_granary_app_v1_stats_proto_msgTypes[18].OneofWrappers = []any{}
+	file_granary_app_v1_stats_proto_msgTypes[9].OneofWrappers = []any{}
+	file_granary_app_v1_stats_proto_msgTypes[19].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_app_v1_stats_proto_rawDesc), len(file_granary_app_v1_stats_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   23,
+			NumMessages:   24,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

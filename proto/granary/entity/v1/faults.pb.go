@@ -74,7 +74,9 @@ type EventFaults struct {
 	// The type of event.
 	Event string `protobuf:"bytes,1,opt,name=event,proto3" json:"event,omitempty"`
 	// Those of the latest report.
-	Series        []*FaultSeries `protobuf:"bytes,2,rep,name=series,proto3" json:"series,omitempty"`
+	Series []*FaultSeries `protobuf:"bytes,2,rep,name=series,proto3" json:"series,omitempty"`
+	// The undeclared members that were not stored, the least recently reported first.
+	Dropped       []*DroppedMember `protobuf:"bytes,3,rep,name=dropped,proto3" json:"dropped,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -123,6 +125,68 @@ func (x *EventFaults) GetSeries() []*FaultSeries {
 	return nil
 }
 
+func (x *EventFaults) GetDropped() []*DroppedMember {
+	if x != nil {
+		return x.Dropped
+	}
+	return nil
+}
+
+// DroppedMember is an undeclared member that events have had.
+type DroppedMember struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Its path, such as card.cvc.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The journal time of its latest report.
+	Time          int64 `protobuf:"varint,2,opt,name=time,proto3" json:"time,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DroppedMember) Reset() {
+	*x = DroppedMember{}
+	mi := &file_granary_entity_v1_faults_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DroppedMember) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DroppedMember) ProtoMessage() {}
+
+func (x *DroppedMember) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_faults_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DroppedMember.ProtoReflect.Descriptor instead.
+func (*DroppedMember) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_faults_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *DroppedMember) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *DroppedMember) GetTime() int64 {
+	if x != nil {
+		return x.Time
+	}
+	return 0
+}
+
 // FaultSeries follows the share of one fault. Its times are journal times.
 type FaultSeries struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -146,7 +210,7 @@ type FaultSeries struct {
 
 func (x *FaultSeries) Reset() {
 	*x = FaultSeries{}
-	mi := &file_granary_entity_v1_faults_proto_msgTypes[2]
+	mi := &file_granary_entity_v1_faults_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -158,7 +222,7 @@ func (x *FaultSeries) String() string {
 func (*FaultSeries) ProtoMessage() {}
 
 func (x *FaultSeries) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_faults_proto_msgTypes[2]
+	mi := &file_granary_entity_v1_faults_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -171,7 +235,7 @@ func (x *FaultSeries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FaultSeries.ProtoReflect.Descriptor instead.
 func (*FaultSeries) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_faults_proto_rawDescGZIP(), []int{2}
+	return file_granary_entity_v1_faults_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *FaultSeries) GetFault() v1.Fault {
@@ -238,7 +302,7 @@ type FaultSlot struct {
 
 func (x *FaultSlot) Reset() {
 	*x = FaultSlot{}
-	mi := &file_granary_entity_v1_faults_proto_msgTypes[3]
+	mi := &file_granary_entity_v1_faults_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -250,7 +314,7 @@ func (x *FaultSlot) String() string {
 func (*FaultSlot) ProtoMessage() {}
 
 func (x *FaultSlot) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_faults_proto_msgTypes[3]
+	mi := &file_granary_entity_v1_faults_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -263,7 +327,7 @@ func (x *FaultSlot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FaultSlot.ProtoReflect.Descriptor instead.
 func (*FaultSlot) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_faults_proto_rawDescGZIP(), []int{3}
+	return file_granary_entity_v1_faults_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *FaultSlot) GetTime() int64 {
@@ -293,14 +357,16 @@ type FaultReport struct {
 	// The type of event.
 	Event string `protobuf:"bytes,1,opt,name=event,proto3" json:"event,omitempty"`
 	// One for refusals, each field and each rule, also if it is empty.
-	Counts        []*FaultCount `protobuf:"bytes,2,rep,name=counts,proto3" json:"counts,omitempty"`
+	Counts []*FaultCount `protobuf:"bytes,2,rep,name=counts,proto3" json:"counts,omitempty"`
+	// The paths of undeclared members that were not stored. Empty until version 5 of granary.app is active.
+	Dropped       []string `protobuf:"bytes,3,rep,name=dropped,proto3" json:"dropped,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *FaultReport) Reset() {
 	*x = FaultReport{}
-	mi := &file_granary_entity_v1_faults_proto_msgTypes[4]
+	mi := &file_granary_entity_v1_faults_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -312,7 +378,7 @@ func (x *FaultReport) String() string {
 func (*FaultReport) ProtoMessage() {}
 
 func (x *FaultReport) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_faults_proto_msgTypes[4]
+	mi := &file_granary_entity_v1_faults_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -325,7 +391,7 @@ func (x *FaultReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FaultReport.ProtoReflect.Descriptor instead.
 func (*FaultReport) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_faults_proto_rawDescGZIP(), []int{4}
+	return file_granary_entity_v1_faults_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *FaultReport) GetEvent() string {
@@ -338,6 +404,13 @@ func (x *FaultReport) GetEvent() string {
 func (x *FaultReport) GetCounts() []*FaultCount {
 	if x != nil {
 		return x.Counts
+	}
+	return nil
+}
+
+func (x *FaultReport) GetDropped() []string {
+	if x != nil {
+		return x.Dropped
 	}
 	return nil
 }
@@ -359,7 +432,7 @@ type FaultCount struct {
 
 func (x *FaultCount) Reset() {
 	*x = FaultCount{}
-	mi := &file_granary_entity_v1_faults_proto_msgTypes[5]
+	mi := &file_granary_entity_v1_faults_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -371,7 +444,7 @@ func (x *FaultCount) String() string {
 func (*FaultCount) ProtoMessage() {}
 
 func (x *FaultCount) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_faults_proto_msgTypes[5]
+	mi := &file_granary_entity_v1_faults_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -384,7 +457,7 @@ func (x *FaultCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FaultCount.ProtoReflect.Descriptor instead.
 func (*FaultCount) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_faults_proto_rawDescGZIP(), []int{5}
+	return file_granary_entity_v1_faults_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *FaultCount) GetFault() v1.Fault {
@@ -421,10 +494,14 @@ const file_granary_entity_v1_faults_proto_rawDesc = "" +
 	"\n" +
 	"\x1egranary/entity/v1/faults.proto\x12\x11granary.entity.v1\x1a\x1agranary/app/v1/stats.proto\"@\n" +
 	"\x06Faults\x126\n" +
-	"\x06events\x18\x01 \x03(\v2\x1e.granary.entity.v1.EventFaultsR\x06events\"[\n" +
+	"\x06events\x18\x01 \x03(\v2\x1e.granary.entity.v1.EventFaultsR\x06events\"\x97\x01\n" +
 	"\vEventFaults\x12\x14\n" +
 	"\x05event\x18\x01 \x01(\tR\x05event\x126\n" +
-	"\x06series\x18\x02 \x03(\v2\x1e.granary.entity.v1.FaultSeriesR\x06series\"\x96\x02\n" +
+	"\x06series\x18\x02 \x03(\v2\x1e.granary.entity.v1.FaultSeriesR\x06series\x12:\n" +
+	"\adropped\x18\x03 \x03(\v2 .granary.entity.v1.DroppedMemberR\adropped\"7\n" +
+	"\rDroppedMember\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x04time\x18\x02 \x01(\x03R\x04time\"\x96\x02\n" +
 	"\vFaultSeries\x12+\n" +
 	"\x05fault\x18\x01 \x01(\x0e2\x15.granary.app.v1.FaultR\x05fault\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x124\n" +
@@ -437,10 +514,11 @@ const file_granary_entity_v1_faults_proto_rawDesc = "" +
 	"\tFaultSlot\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x12\x14\n" +
 	"\x05total\x18\x02 \x01(\x03R\x05total\x12\x14\n" +
-	"\x05count\x18\x03 \x01(\x03R\x05count\"Z\n" +
+	"\x05count\x18\x03 \x01(\x03R\x05count\"t\n" +
 	"\vFaultReport\x12\x14\n" +
 	"\x05event\x18\x01 \x01(\tR\x05event\x125\n" +
-	"\x06counts\x18\x02 \x03(\v2\x1d.granary.entity.v1.FaultCountR\x06counts\"y\n" +
+	"\x06counts\x18\x02 \x03(\v2\x1d.granary.entity.v1.FaultCountR\x06counts\x12\x18\n" +
+	"\adropped\x18\x03 \x03(\tR\adropped\"y\n" +
 	"\n" +
 	"FaultCount\x12+\n" +
 	"\x05fault\x18\x01 \x01(\x0e2\x15.granary.app.v1.FaultR\x05fault\x12\x12\n" +
@@ -460,29 +538,31 @@ func file_granary_entity_v1_faults_proto_rawDescGZIP() []byte {
 	return file_granary_entity_v1_faults_proto_rawDescData
 }
 
-var file_granary_entity_v1_faults_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+var file_granary_entity_v1_faults_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_granary_entity_v1_faults_proto_goTypes = []any{
-	(*Faults)(nil),      // 0: granary.entity.v1.Faults
-	(*EventFaults)(nil), // 1: granary.entity.v1.EventFaults
-	(*FaultSeries)(nil), // 2: granary.entity.v1.FaultSeries
-	(*FaultSlot)(nil),   // 3: granary.entity.v1.FaultSlot
-	(*FaultReport)(nil), // 4: granary.entity.v1.FaultReport
-	(*FaultCount)(nil),  // 5: granary.entity.v1.FaultCount
-	(v1.Fault)(0),       // 6: granary.app.v1.Fault
+	(*Faults)(nil),        // 0: granary.entity.v1.Faults
+	(*EventFaults)(nil),   // 1: granary.entity.v1.EventFaults
+	(*DroppedMember)(nil), // 2: granary.entity.v1.DroppedMember
+	(*FaultSeries)(nil),   // 3: granary.entity.v1.FaultSeries
+	(*FaultSlot)(nil),     // 4: granary.entity.v1.FaultSlot
+	(*FaultReport)(nil),   // 5: granary.entity.v1.FaultReport
+	(*FaultCount)(nil),    // 6: granary.entity.v1.FaultCount
+	(v1.Fault)(0),         // 7: granary.app.v1.Fault
 }
 var file_granary_entity_v1_faults_proto_depIdxs = []int32{
 	1, // 0: granary.entity.v1.Faults.events:type_name -> granary.entity.v1.EventFaults
-	2, // 1: granary.entity.v1.EventFaults.series:type_name -> granary.entity.v1.FaultSeries
-	6, // 2: granary.entity.v1.FaultSeries.fault:type_name -> granary.app.v1.Fault
-	3, // 3: granary.entity.v1.FaultSeries.recent:type_name -> granary.entity.v1.FaultSlot
-	3, // 4: granary.entity.v1.FaultSeries.usual:type_name -> granary.entity.v1.FaultSlot
-	5, // 5: granary.entity.v1.FaultReport.counts:type_name -> granary.entity.v1.FaultCount
-	6, // 6: granary.entity.v1.FaultCount.fault:type_name -> granary.app.v1.Fault
-	7, // [7:7] is the sub-list for method output_type
-	7, // [7:7] is the sub-list for method input_type
-	7, // [7:7] is the sub-list for extension type_name
-	7, // [7:7] is the sub-list for extension extendee
-	0, // [0:7] is the sub-list for field type_name
+	3, // 1: granary.entity.v1.EventFaults.series:type_name -> granary.entity.v1.FaultSeries
+	2, // 2: granary.entity.v1.EventFaults.dropped:type_name -> granary.entity.v1.DroppedMember
+	7, // 3: granary.entity.v1.FaultSeries.fault:type_name -> granary.app.v1.Fault
+	4, // 4: granary.entity.v1.FaultSeries.recent:type_name -> granary.entity.v1.FaultSlot
+	4, // 5: granary.entity.v1.FaultSeries.usual:type_name -> granary.entity.v1.FaultSlot
+	6, // 6: granary.entity.v1.FaultReport.counts:type_name -> granary.entity.v1.FaultCount
+	7, // 7: granary.entity.v1.FaultCount.fault:type_name -> granary.app.v1.Fault
+	8, // [8:8] is the sub-list for method output_type
+	8, // [8:8] is the sub-list for method input_type
+	8, // [8:8] is the sub-list for extension type_name
+	8, // [8:8] is the sub-list for extension extendee
+	0, // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_granary_entity_v1_faults_proto_init() }
@@ -496,7 +576,7 @@ func file_granary_entity_v1_faults_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_entity_v1_faults_proto_rawDesc), len(file_granary_entity_v1_faults_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   6,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
