@@ -119,7 +119,7 @@ func (e *erasure) deleteGrains(ctx context.Context, keys ...string) (*v1.DeleteG
 
 // explainFailure replaces an error after which the deletion should be repeated. It accepts nil.
 func explainFailure(err error) error {
-	if err != nil && answer.Of(err).RetryAfter > 0 {
+	if err != nil && answer.Of(err).RetryAfter > 0 && answer.Of(err).Reason != answer.DiskFull {
 		return answer.Outcome(actors.Unavailable, "the key may not be deleted yet, because a shard is unavailable or "+
 			"has events on their way; check granary status and repeat the deletion")
 	}

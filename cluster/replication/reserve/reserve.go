@@ -67,6 +67,9 @@ func addsData(e actors.Event) bool {
 	switch m := e.Message.(type) {
 	case *entityv1.Deletion, *entityv1.Flush, *entityv1.Close, *entityv1.RemoveReview: // they precede a deletion
 		return false
+	case *entityv1.Erasure, *entityv1.ErasureReport, *entityv1.Scope, *entityv1.KeptEvents, *entityv1.Retract,
+		*entityv1.ErasedRetractions: // the erasure of a key journals them first
+		return false
 	case *actorv1.Erase:
 		return false
 	case *entityv1.SetSecrets: // a leaked secret must be replaceable
