@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/granary-dev/granary/grains/app/eval"
 	"github.com/granary-dev/granary/grains/app/plan"
@@ -60,7 +61,7 @@ func (c *computation) addToJoin(e *parsed) error {
 	c.record = e.appendTo(c.record[:0].Text(e.id).Text(e.Type).Int(eventRecord).Int(e.arrived))
 	c.record = appendRowLabels(c.record, e.RowLabels)
 	if c.marked[e.Type] {
-		c.record = c.record.Bool(e.Judgment.GetDecision().GetStopped()).Text(e.JSON)
+		c.record = c.record.Bool(e.Judgment.GetDecision().GetStopped()).Text(e.JSON).Text(strings.Join(e.Lost, " "))
 	}
 	if c.marked[e.Type] && slices.ContainsFunc(e.declared.Labels, func(l *plan.Label) bool { return l.Adjusts }) {
 		fact := e.Fact()
@@ -133,7 +134,7 @@ func (c *computation) addLabels(declared *plan.Event, o order, r extsort.Record,
 	if !c.marked[declared.Name] {
 		return nil
 	}
-	stopped, json := r.NextBool(), r.NextText()
+	stopped, json, lost := r.NextBool(), r.NextText(), strings.Fields(r.NextText())
 	judgment, err := nextOptionalJudgment(r)
 	if err != nil {
 		return err
@@ -154,7 +155,7 @@ func (c *computation) addLabels(declared *plan.Event, o order, r extsort.Record,
 		return nil
 	}
 	fields := declared.DefaultTime(declared.Read(json), o.time)
-	gone := c.deletedByAlias(declared, json, fields, o.arrived)
+	gone := c.deletedByAlias(declared, json, fields, lost, o.arrived)
 	for _, mark := range marks {
 		mark.fact.Gone = gone
 		for _, t := range declared.Targets {

@@ -24,9 +24,10 @@ func (c *computation) deletedSince(key string, arrived int64) bool {
 }
 
 // deletedByAlias returns the keys of an event that were since deleted in another generation.
-func (c *computation) deletedByAlias(declared *plan.Event, json string, fields plan.Row, arrived int64) []string {
+func (c *computation) deletedByAlias(declared *plan.Event, json string, fields plan.Row, lost []string, arrived int64,
+) []string {
 	deleted := func(key string) bool { return c.deletedSince(key, arrived) }
-	return plan.DeletedByAlias(declared.Aliases(json, fields), deleted)
+	return plan.DeletedByAlias(declared.Aliases(json, fields, lost), deleted)
 }
 
 // addVisits adds an event or a mark to byVisitor if a selected feature pairs by the target.

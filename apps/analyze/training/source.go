@@ -118,7 +118,7 @@ func (c *computation) parse(e Event, declared *plan.Event) parsed {
 	at := declared.Time(p.fields, e.FallbackTime())
 	p.order = order{at, e.Arrived, ownerHash(e.Owner), int64(e.Seq), itemAt(e.Position), e.IsLive(at)}
 	p.id = cmp.Or(e.Judgment.GetDecision().GetId(), e.Ranked.GetRanking().GetId(), declared.ID(p.fields))
-	p.gone = c.deletedByAlias(declared, e.JSON, p.fields, e.Arrived)
+	p.gone = c.deletedByAlias(declared, e.JSON, p.fields, e.Lost, e.Arrived)
 	declared.DefaultTime(p.fields, e.FallbackTime())
 	return p
 }

@@ -53,6 +53,8 @@ type Event struct {
 	Position int
 	// RowLabels are the false labels that its own record holds.
 	RowLabels []*pb.RowLabel
+	// Lost has its [plan.LostEntities]. A [Row] lacks them.
+	Lost []string
 }
 
 // FallbackTime returns the event time unless the JSON has one.

@@ -77,7 +77,7 @@ func (w *worker) addTargets(e *missedEvent, targets []*plan.Target, event *pb.Ev
 	if cutoff := registrykind.CutoffOf(w.state.Cutoffs, event.Type); cutoff != 0 && at < cutoff {
 		return
 	}
-	e.aliases = append(e.aliases, declared.Aliases(event.Json, row)...)
+	e.aliases = append(e.aliases, declared.Aliases(event.Json, row, plan.LostEntities(event))...)
 	for _, t := range targets {
 		if key := t.GrainKey(row); key != "" {
 			e.targets = append(e.targets, missedTarget{t, key, row, at})

@@ -113,7 +113,7 @@ func trainingEvent(e *eventlog.Event, supplies plan.Supplies) training.Event {
 	}
 	return training.Event{Type: e.Type, JSON: e.Json, Arrived: e.Arrived, Owner: e.Owner, Seq: e.Seq, History: e.History,
 		Live: e.Live || e.Ranked != nil, Judgment: e.Judgment, Ranked: e.Ranked, RowLabels: e.RowLabels,
-		Backfilled: supplies.Backfilled(e.Supplied), GivenTime: e.Event.Time}
+		Backfilled: supplies.Backfilled(e.Supplied), GivenTime: e.Event.Time, Lost: plan.LostEntities(e.Event)}
 }
 
 // supplies returns the series whose supplied values some ranges need.

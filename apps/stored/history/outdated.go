@@ -24,11 +24,17 @@ func (r *Reader) Outdated(e training.Event, declared *plan.Event, fields plan.Ro
 	if index == nil || index.spans == 0 {
 		return columns
 	}
-	aliases := declared.Aliases(e.JSON, fields)
+	aliases := declared.Aliases(e.JSON, fields, e.Lost)
 	for _, t := range declared.Targets {
 		key := t.GrainKey(fields)
 		if key != "" {
 			columns = index.appendAffected(columns, t, key, at, e.Arrived)
+		}
+		erased := func(a plan.Alias) bool { return a.Key == key && a.Erased }
+		if key == "" && slices.Contains(e.Lost, t.GrainName()) || slices.ContainsFunc(aliases, erased) {
+			for i := range t.Features { // without the key, any retraction may have changed them
+				columns = append(columns, t.FirstColumn+i)
+			}
 		}
 		for _, alias := range aliases {
 			if alias.Key == key {

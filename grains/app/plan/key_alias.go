@@ -8,7 +8,19 @@ import (
 
 // Alias pairs a grain key of an event with the one that the event has in another generation of the same entity. If
 // either was deleted after the event, the event must not count for Key.
-type Alias struct{ Key, Other string }
+type Alias struct {
+	Key, Other string
+	// Erased says that an erasure has removed the other key from the event. Other then equals Key.
+	Erased bool
+}
+
+// LostEntities returns the [GrainName] of each entity whose key an erasure has removed from an event.
+func LostEntities(event *pb.Event) (names []string) {
+	for _, key := range event.GetRedacted().GetKeys() {
+		names = append(names, key.Entity)
+	}
+	return names
+}
 
 // compileGenerations gives each entity of an app its other generations.
 func (a *App) compileGenerations(state *pb.App) error {
@@ -36,8 +48,9 @@ func (a *App) EveryKey(event *pb.Event) (keys []string) {
 	return keys
 }
 
-// Aliases takes the JSON of an event and its fields. It returns nil unless the key of an entity has changed.
-func (e *Event) Aliases(json string, row Row) (all []Alias) {
+// Aliases takes the JSON of an event, its fields and its [LostEntities]. It returns nil unless the key of an entity has
+// changed.
+func (e *Event) Aliases(json string, row Row, lost []string) (all []Alias) {
 	for _, t := range e.Targets {
 		for _, other := range t.others {
 			key := t.GrainKey(row)
@@ -45,6 +58,9 @@ func (e *Event) Aliases(json string, row Row) (all []Alias) {
 				break
 			}
 			keys := other.Event(e.Name).keysAs(t.Role, json)
+			if len(keys) == 0 && slices.Contains(lost, t.GrainName()) {
+				all = append(all, Alias{Key: key, Other: key, Erased: true})
+			}
 			// The event may be older than a renamed member, which leaves the keys equal.
 			if g := other.Entities[0]; len(keys) == 0 && g.Generation > t.Generation {
 				keys = []string{g.Prefix + key[len(t.Prefix):]}
@@ -77,7 +93,7 @@ func (e *Event) keysAs(role, json string) (keys []string) {
 // Aliases returns those of the event in both versions.
 func (s *Stored) Aliases() (all []Alias) {
 	for r := range s.readings(0) {
-		all = append(all, r.Aliases(s.event.Json, r.row)...)
+		all = append(all, r.Aliases(s.event.Json, r.row, LostEntities(s.event))...)
 	}
 	return all
 }
@@ -85,7 +101,7 @@ func (s *Stored) Aliases() (all []Alias) {
 // DeletedByAlias returns each key whose alias a function reports as deleted.
 func DeletedByAlias(aliases []Alias, deleted func(key string) bool) (keys []string) {
 	for _, a := range aliases {
-		if deleted(a.Other) {
+		if a.Erased || deleted(a.Other) {
 			keys = append(keys, a.Key)
 		}
 	}
