@@ -125,8 +125,10 @@ func (r *run) checkEventTables() {
 	r.match("event table", r.query("%s", strings.Join(selects, " UNION ALL ")), all)
 	r.checkLineTable()
 
-	ofCard := slices.DeleteFunc(r.model.Stored("pay"), func(p *model.Record) bool { return p.Keys["card"] != 2 })
-	rekeyed := r.app().Rekeyed["card"]
+	stored, rekeyed := r.checkStoredKeys(), r.app().Rekeyed["card"]
+	ofCard := slices.DeleteFunc(r.model.Stored("pay"), func(p *model.Record) bool {
+		return stored[p.ID].get(model.KeyField("card", rekeyed)).Value != model.KeyText(2, rekeyed)
+	})
 	rows := r.query("SELECT id FROM a_pay WHERE %s = '%s'", model.KeyField("card", rekeyed), model.KeyText(2, rekeyed))
 	r.match("events by key", rows, ofCard)
 
@@ -144,7 +146,7 @@ func (r *run) checkDecisionTable() {
 	for _, p := range payments {
 		r.compare(reader, "the outcome of "+p.ID, rows[p.ID].get("outcome").Value, model.Exactly(p.Outcome))
 		for name, column := range sorted(columns) {
-			r.compare(reader, name+" of "+p.ID, rows[p.ID].get(sqlName(name)).Value, model.Exactly(p.Saw[column].Value))
+			r.compare(reader, name+" of "+p.ID, rows[p.ID].get(sqlName(name)).Value, r.model.Journaled(column, p))
 		}
 	}
 	r.checkDecisionLabels(payments)

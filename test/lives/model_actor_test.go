@@ -70,17 +70,18 @@ type Call struct {
 // Calls has the calls of each counter by its key. It also has the keys of the events that must call nothing.
 type Calls map[string][]Call
 
-// Calls returns what the counters have got. Each live event calls once, whatever has happened to it since.
+// Calls returns what the counters have got. Each live event calls once, whatever has happened to it since. Only a
+// deletion empties a counter.
 func (m *Model) Calls(carts Carts) Calls {
 	all := Calls{}
 	for _, r := range m.Records {
-		all.addRecord(r)
+		all.addRecord(r, m.counterDeleted)
 	}
 	for _, e := range carts.Sent {
-		all.add(fmt.Sprint(e.Cart), !e.History, Call{e.Type() + " " + e.ID, "basket"})
+		all.add(fmt.Sprint(e.Cart), !e.History && !e.erased, Call{e.Type() + " " + e.ID, "basket"})
 	}
 	for _, e := range carts.EverFired {
-		all.add(fmt.Sprint(e.Cart), true, Call{Text: "abandoned " + e.ID})
+		all.add(fmt.Sprint(e.Cart), !e.erased, Call{Text: "abandoned " + e.ID})
 	}
 	return all
 }
@@ -92,20 +93,28 @@ func (c Calls) add(key string, isCalled bool, calls ...Call) {
 	c[key] = append(c[key], calls...)
 }
 
-func (c Calls) addRecord(r *Record) {
-	live, card := r.Route != Imported, KeyText(r.Keys["card"], false)
+// deleteCounter deletes the one that takes its key from the field of a deleted key.
+func (m *Model) deleteCounter(a *App, entity string, key int) {
+	if !a.Rekeyed[entity] && (entity == "card" || entity == "device" && a.KeepsLines) {
+		m.counterDeleted[KeyText(key, false)] = m.now
+	}
+}
+
+func (c Calls) addRecord(r *Record, deleted map[string]Tick) {
+	live, card, device := r.Route != Imported, KeyText(r.Keys["card"], false), KeyText(r.Keys["device"], false)
+	callsCard := live && r.Keys["card"] != 0 && r.Arrived > deleted[card]
 	switch {
 	case r.Type == "pay":
 		// Payments from different owners may reach the counter in any order, which their receipts then have.
-		c.add(card, live && r.Keys["card"] != 0 && !r.App.IgnoresPayments,
+		c.add(card, callsCard && !r.App.IgnoresPayments,
 			Call{fmt.Sprint("pay ", r.ID, " ", r.Cents, " ", r.Outcome), r.owner()},
 			Call{"receipt " + r.ID, "receipts of " + r.owner()}, Call{Text: "sent None None"})
 		for i, units := range r.Units() {
 			line := Call{fmt.Sprintf("line %s/%d %d", r.ID, i+1, units), "lines of " + r.owner()}
-			c.add(KeyText(r.Keys["device"], false), live && r.App.KeepsLines, line)
+			c.add(device, live && r.App.KeepsLines && r.Arrived > deleted[device], line)
 		}
 	case r.Type == "login":
-		c.add(card, live && r.Keys["card"] != 0, Call{"login " + r.ID + " None", r.owner()})
+		c.add(card, callsCard, Call{"login " + r.ID + " None", r.owner()})
 	case r.Misfiled():
 		c.add("charge-"+r.Pay, live, Call{Text: "dispute " + r.ID})
 	default:
@@ -115,15 +124,22 @@ func (c Calls) addRecord(r *Record) {
 
 // owner names the grain that has stored a payment or a login.
 func (r *Record) owner() string {
-	entity := "card"
-	if r.Keys["card"] == 0 || r.Type == "pay" && r.App.DeviceOwns {
-		entity = "device"
-	}
+	entity := r.ownerEntity()
 	return entity + " " + KeyText(r.Keys[entity], r.App.Rekeyed[entity])
 }
 
-// Receipts counts those among some calls.
-func Receipts(calls []Call) int {
-	isOther := func(c Call) bool { return !strings.HasPrefix(c.Text, "receipt ") }
-	return len(slices.DeleteFunc(slices.Clone(calls), isOther))
+// Receipts returns the number of receipts in a ledger. It is another entity, so it outlives its counter. A deletion
+// drops the receipts that the counter has yet to send.
+func (m *Model) Receipts(key string) Allowed {
+	count := func(deleted map[string]Tick) int {
+		all := Calls{}
+		for _, r := range m.Records {
+			all.addRecord(r, deleted)
+		}
+		return len(slices.DeleteFunc(all[key], func(c Call) bool { return !strings.HasPrefix(c.Text, "receipt ") }))
+	}
+	return func(yield func(any) bool) {
+		for n := count(nil); n >= count(m.counterDeleted) && yield(n); n-- {
+		}
+	}
 }

@@ -31,11 +31,11 @@ func (m *Model) newsOf(l label, p *Record, knows func(*Record) bool) []*Record {
 	return news
 }
 
-// eraseAliases erases the news that have reached the payments of a key through aliases.
-func (m *Model) eraseAliases(entity string, key int) {
+// eraseAliases erases the news that have reached some payments through aliases.
+func (m *Model) eraseAliases(erased []*Record) {
 	for _, c := range m.claims {
-		isErased := func(p *Record) bool { return p.ID == c.Pay && p.Erased == 0 && p.ownedBy(entity, key) }
-		if c != m.claimOf(c.Alias) || !slices.ContainsFunc(m.Records, isErased) {
+		isClaimed := func(p *Record) bool { return p.ID == c.Pay }
+		if c != m.claimOf(c.Alias) || !slices.ContainsFunc(erased, isClaimed) {
 			continue
 		}
 		c.erasedNews = m.news[c.Alias]

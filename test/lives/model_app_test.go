@@ -73,6 +73,9 @@ type App struct {
 	FraudUnlessFailed bool
 	// WrongPath reads a dispute's payment from a member that matches none.
 	WrongPath bool
+
+	// deviceFirst says that this version or an earlier one has DeviceOwns, because later versions keep the order.
+	deviceFirst bool
 }
 
 // NewApp returns the app that every life extends.

@@ -16,6 +16,7 @@ func (m *Model) Apply(a *App) {
 	if m.newest != nil && !m.newest.uses("taxed") {
 		m.supply()
 	}
+	a.deviceFirst = a.DeviceOwns || m.newest != nil && m.newest.deviceFirst
 	m.newest = a
 	m.LackedLines = m.LackedLines || !a.HasLines()
 	for _, d := range a.states() {

@@ -13,9 +13,9 @@ type view struct {
 	computed bool
 	// sees selects events and news.
 	sees func(*Record) bool
-	// keepsErased reports whether an event still counts after the erasure of its owner.
-	keepsErased func(Definition, *Record) bool
-	// forgets says that last and top skip such an event.
+	// keepsErased reports whether an event, or a key as its value, still counts after its erasure at a moment.
+	keepsErased func(Definition, Tick) bool
+	// forgets says that last and top skip such a value.
 	forgets bool
 	// outcomes replaces the stored ones in a backtest.
 	outcomes map[string]string
@@ -47,7 +47,11 @@ func (m *Model) value(d Definition, key int, v view) any {
 	}
 	var samples []sample
 	for _, r := range events {
-		if v.forgets && r.Erased != 0 && (d.Aggregate == "last" || d.Aggregate == "top") {
+		lost := r.lost[d.Field]
+		if v.forgets && (r.Erased != 0 || lost != 0) && (d.Aggregate == "last" || d.Aggregate == "top") {
+			continue
+		}
+		if lost != 0 && !v.keepsErased(d, lost) {
 			continue
 		}
 		if d.Source == "line" {
@@ -116,7 +120,7 @@ func (v *view) counts(d Definition, r *Record) bool {
 	case r.At > v.at+v.ahead, d.Over > 0 && r.At <= v.at-d.Over:
 		return false
 	}
-	return v.sees(r) && (r.Erased == 0 || v.keepsErased(d, r))
+	return v.sees(r) && (r.Erased == 0 || v.keepsErased(d, r.Erased))
 }
 
 // input returns what a feature takes from an event, unless its label leaves it out.
@@ -146,6 +150,8 @@ func (d *Definition) field(r *Record, c *choices) any {
 	switch d.Field {
 	case "town":
 		return r.Town
+	case "device":
+		return KeyText(r.Keys["device"], false)
 	case "fee":
 		return float64(r.Cents*d.feeFactor + 1)
 	case "taxed":

@@ -44,6 +44,8 @@ type Record struct {
 	duringEdit bool
 	// erasedNews were erased with the alias that the event claims.
 	erasedNews []*Record
+	// lost has the time at which an erasure removed each member.
+	lost map[string]Tick
 }
 
 // Decision is the answer to a payment, which the driver has compared with the model.
@@ -60,15 +62,8 @@ type Reading struct {
 
 func (r *Record) stopped() bool { return r.App.Stops && r.Route != Imported && r.Outcome == "decline" }
 
-// Misfiled reports whether an event is stored under a wrong payment's id, so that an erasure can only list it.
+// Misfiled reports whether an event is stored under a wrong payment's id, so that an erasure does not find it.
 func (r *Record) Misfiled() bool { return r.Type == "dispute" && r.App.WrongPath }
-
-func (r *Record) ownedBy(entity string, key int) bool {
-	if r.Keys["card"] == 0 {
-		return entity == "device" && r.Keys["device"] == key
-	}
-	return entity == "card" && r.Keys["card"] == key
-}
 
 // deletion is the end of a key, by an erasure or by its ttl.
 type deletion struct {
@@ -99,6 +94,8 @@ type Model struct {
 	deletions []deletion
 	backfills map[Definition]*backfill
 	newest    *App
+	// counterDeleted has the last deletion of each counter.
+	counterDeleted map[string]Tick
 	// rebuilding is the start of the running rebuild, or 0.
 	rebuilding Tick
 }
@@ -106,7 +103,7 @@ type Model struct {
 // New returns the model of an app without events.
 func New() *Model {
 	return &Model{Tax: 1, Blocked: map[string]bool{}, news: map[string][]*Record{},
-		backfills: map[Definition]*backfill{}}
+		backfills: map[Definition]*backfill{}, counterDeleted: map[string]Tick{}}
 }
 
 func (m *Model) tick() Tick {
@@ -117,7 +114,7 @@ func (m *Model) tick() Tick {
 // Store adds an event.
 func (m *Model) Store(a *App, e Event, route Route, d Decision) *Record {
 	r := &Record{Event: e, Route: route, App: a, Arrived: m.tick(), Decision: d, sent: m.Clock, tax: m.Tax,
-		duringEdit: m.Editing, blocked: route != Imported && m.Blocked[e.Town]}
+		duringEdit: m.Editing, blocked: route != Imported && m.Blocked[e.Town], lost: map[string]Tick{}}
 	if m.Editing {
 		r.supplied = []int{m.Tax}
 	}
@@ -135,28 +132,6 @@ func (m *Model) Store(a *App, e Event, route Route, d Decision) *Record {
 func (m *Model) Retract(r *Record) {
 	if r.Retracted == 0 {
 		r.Retracted = m.tick()
-	}
-}
-
-// Erase deletes a key with the events that it owns, and their news.
-func (m *Model) Erase(entity string, key int) {
-	now := m.tick()
-	m.deletions = append(m.deletions, deletion{entity: entity, key: key, at: now})
-	m.eraseAliases(entity, key)
-	for _, r := range m.Records {
-		if r.Erased != 0 || !r.ownedBy(entity, key) {
-			continue
-		}
-		r.Erased = now
-		takesOver := func(next *Record) bool { return next.Type == r.Type && next.ID == r.ID && next.Arrived > r.Arrived }
-		if r.Retracted != 0 && slices.ContainsFunc(m.Records, takesOver) { // the news is about that event now
-			continue
-		}
-		for _, n := range m.news[r.ID] {
-			if n.Erased == 0 && !n.Misfiled() {
-				n.Erased = now
-			}
-		}
 	}
 }
 

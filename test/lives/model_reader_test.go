@@ -27,20 +27,20 @@ func (m *Model) serve(d Definition, key int, at, ahead time.Duration) Allowed {
 	return either(func(c *choices) any {
 		return m.value(d, key, view{choices: c, at: at, ahead: ahead, asOf: never, forgets: true,
 			sees:        func(*Record) bool { return true },
-			keepsErased: func(d Definition, r *Record) bool { return m.outlivesOwner(d, r, c) }})
+			keepsErased: func(d Definition, erased Tick) bool { return m.countedBefore(d, erased, c) }})
 	})
 }
 
-// outlivesOwner reports whether another entity still counts an erased event.
-func (m *Model) outlivesOwner(d Definition, r *Record, c *choices) bool {
+// countedBefore reports whether a feature was filled before an erasure, and so still counts what that has removed.
+func (m *Model) countedBefore(d Definition, erased Tick, c *choices) bool {
 	filled := m.backfills[d.state()]
 	switch {
-	case r.Erased < filled.from:
+	case erased < filled.from:
 		return false
-	case r.Erased > filled.until:
+	case erased > filled.until:
 		return true
 	}
-	return c.choose("filled before the erasure", r.Erased)
+	return c.choose("filled before the erasure", erased)
 }
 
 // Row returns a column of a payment's row in the training set.
@@ -51,9 +51,13 @@ func (m *Model) Row(column Column, p *Record) Allowed {
 			return nil
 		}
 		if journaled && !m.hasRetractions() && (p.isLive(c) || !m.hasImports() && !saw.Incomplete) {
-			return saw.Value
+			return m.journaled(column, p, c)
 		}
-		return m.value(column.Definition, p.Keys[column.KeyField], rowView(p, journaled, c))
+		v := rowView(p, journaled, c)
+		if !v.computed && m.journaled(column, p, c) != saw.Value {
+			return nil
+		}
+		return m.value(column.Definition, p.Keys[column.KeyField], v)
 	})
 }
 
@@ -62,8 +66,8 @@ func (m *Model) Row(column Column, p *Record) Allowed {
 func rowView(p *Record, journaled bool, c *choices) view {
 	stands := journaled && c.choose("the journaled value stands", 0)
 	v := view{choices: c, at: p.At, asOf: p.Arrived, computed: !stands}
-	v.keepsErased = func(_ Definition, r *Record) bool {
-		return stands && (r.Erased > p.Arrived || c.choose("the decision counted erased events", r.Erased))
+	v.keepsErased = func(_ Definition, erased Tick) bool {
+		return stands && (erased > p.Arrived || c.choose("the decision counted erased events", erased))
 	}
 	precedes := func(r *Record) bool {
 		if r.At != p.At {
@@ -131,6 +135,9 @@ func (a *App) decide(p Event, blocked bool, spent any) string {
 // Backtest returns the outcome that a version gives a stored payment, if it gives the others these outcomes.
 func (m *Model) Backtest(a *App, p *Record, outcomes map[string]string) Allowed {
 	return either(func(c *choices) any {
+		if m.keyErasedSince(a.Column(a.Spent()), p) && c.choose("an erasure hides the journaled value", 0) {
+			return a.DecideAgain(p, nil)
+		}
 		v := rowView(p, true, c)
 		v.outcomes = outcomes
 		return a.DecideAgain(p, m.value(a.Define(a.Spent()), p.Keys["card"], v))

@@ -45,7 +45,7 @@ type CartEvent struct {
 	// Deadline is set by [Carts.Store].
 	Deadline time.Duration
 
-	starts, judged bool
+	starts, judged, erased bool
 	// dormant says that it stops a timer only after a rollback.
 	dormant bool
 }
@@ -117,9 +117,12 @@ func (e *CartEvent) isStoppedBy(other *CartEvent) bool {
 	return other.At > e.At && other.At <= e.Deadline
 }
 
-// Erase removes a cart with its events.
+// Erase removes a cart with its events and its counter.
 func (c *Carts) Erase(cart int) {
 	ofCart := func(e *CartEvent) bool { return e.Cart == cart }
+	for _, e := range c.Sent {
+		e.erased = e.erased || ofCart(e)
+	}
 	c.Events = slices.DeleteFunc(c.Events, ofCart)
 	c.Fired = slices.DeleteFunc(c.Fired, ofCart)
 }

@@ -70,7 +70,7 @@ func (r *run) checkCounters() {
 		r.compare("actor", "the count of counter/"+key, got.Count, model.Exactly(len(calls)))
 		res := must(r.apps().GetFeatures(r.ctx, &appv1.GetFeaturesRequest{App: "a", Entity: "ledger", Keys: []string{key}}))
 		r.compare("actor", "the number of receipts from counter/"+key, int(res.Rows[0].Values[0].GetIntValue()),
-			model.Exactly(model.Receipts(calls)))
+			r.model.Receipts(key))
 	}
 }
 

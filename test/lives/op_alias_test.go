@@ -47,5 +47,5 @@ func (g *generator) switchAlias() {
 	g.edit("switch whether a charge claims an alias", func(a *model.App) { a.Aliases = a.Charges && !a.Aliases })
 }
 
-// misfilesCharges reports whether a version stores events where the erasure of an aliased payment can only list them.
+// misfilesCharges reports whether a version stores events where the erasure of an aliased payment does not find them.
 func misfilesCharges(a *model.App) bool { return a.Charges && (!a.Aliases || a.WrongPath) }

@@ -37,6 +37,7 @@ func (g *generator) createApp() {
 		}
 	}
 	g.includeLines()
+	g.includeCopiedKeys()
 	g.includeAliases()
 	g.includeCounters()
 	if g.include("stops", 0.5) {

@@ -95,9 +95,6 @@ func (r *run) retractFromCart(cart int) {
 }
 
 func (r *run) eraseCart(cart int) {
-	if r.app().Timers && r.app().Counts { // the actor remembers whether a timer has fired before the erasure
-		r.awaitTimers()
-	}
 	if r.app().Timers {
 		must(r.apps().DeleteEntity(r.ctx, &appv1.DeleteEntityRequest{App: "a", Entity: "basket", Key: fmt.Sprint(cart)}))
 		r.carts.Erase(cart)

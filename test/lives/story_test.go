@@ -48,6 +48,7 @@ var changes = []operation{
 	{"retract", 0.7, 4, (*generator).retract},
 	{"erase-card", 0.3, 2, func(g *generator) { g.erase("card") }},
 	{"erase-device", 0.15, 2, func(g *generator) { g.erase("device") }},
+	{"erasure/keys", 0.3, 4, (*generator).eraseAnyKey},
 	{"add", 0.8, 3, (*generator).addFeatures},
 	{"change", 0.4, 3, (*generator).changeFeature},
 	{"time/change-ahead", 0.1, 2, (*generator).changeAhead},
