@@ -228,6 +228,17 @@ func (a *checkout) expectAnswers(n *fleet.Node) {
 	must(a.t, includesEach("retries", a.send(n, "payment", a.payments...), a.decisions))
 }
 
+var unusedCard = object{"app": "checkout", "entity": "card", "key": "unused"}
+
+// expectErasureRefused checks that no redaction is journaled while a node of the previous release may have to read it.
+func (a *checkout) expectErasureRefused(n *fleet.Node) {
+	a.t.Helper()
+	testkit.SucceedsSoon(a.t, func() error {
+		_, err := call(n, appService+"DeleteEntity", unusedCard)
+		return expect(strings.Contains(fmt.Sprint(err), "UPGRADE_PENDING"), "a deletion during the upgrade: %v", err)
+	})
+}
+
 // startBackfill adds a feature, and returns while its backfill has read events and is still pending. That lasts a few
 // seconds. If the test misses them, it adds another feature.
 func (a *checkout) startBackfill(n *fleet.Node) {
