@@ -75,8 +75,9 @@ func TestLocalCopiesFollowErasureAndExpiry(t *testing.T) {
 
 	before := c.localCopies()
 	c.must(errorOf(c.api().DeleteEntity(t.Context(), &appv1.DeleteEntityRequest{App: "pay", Entity: "card", Key: "bob"})))
-	c.expectPayments("1")
+	c.expect(fmt.Sprint(c.selectTexts(selectPayments)), "[1]") // a copy is not read until its redactions are carried out
 	c.compact()
+	c.expectPayments("1")
 	expectReplaced(before)
 
 	c.pass(8 * oneDay)

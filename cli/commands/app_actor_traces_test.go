@@ -1,7 +1,6 @@
 package commands
 
 import (
-	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -116,38 +115,49 @@ func TestDeadLetterOfAnActorStopsARetraction(t *testing.T) {
 	s.run(undo+confirm, "", "retracted 1 event (1 already retracted)")
 }
 
-func TestDeletionNamesActors(t *testing.T) {
+func TestDeletionTakesOnlyTheActorsOfItsField(t *testing.T) {
 	s := startListeningSite(t)
 	s.placeOrder()
-	s.apply(strings.Replace(listeningApp, "{order: basket}", "{order: user}", 1))
+	s.run("app send site order -", `{"id":"o3","user":"bob","basket":"ada"}`, "exit 0")
 	s.run("storage compact --wait", "", "exit 0")
 	const erase = "app delete site user ada"
-	s.run(erase+" --dry-run", "", "would keep the actor cart/-$(my) cart, which has had its events; to delete it with "+
-		"all its state, run: granary app delete --yes -- site cart '-$(my) cart'")
-	s.run("app delete site basket other --dry-run", "", "would keep the actor stock/jam") // its event stays with bob
-	s.run(erase+" --yes", "", "kept the actor stock/tea")
-	s.run("app delete --yes site clerk eve", "", "deleted clerk eve")
-	var report struct{ Actors []struct{ Actor, Key string } }
-	if err := json.NewDecoder(strings.NewReader(s.run(erase+" --yes -o json", "", "exit 0"))).Decode(&report); err != nil {
-		t.Fatal(err)
+	s.run(erase+" --dry-run", "", "would also delete the actors dunning/ada would erase")
+	s.run("app actor site dunning/ada", "", "seen")
+	s.run(erase+" --yes -o json", "", `"deletedActors": [ "dunning/ada" ]`)
+	s.run("app delete site dunning/ada --dry-run", "", "does not exist")
+	for _, kept := range []string{"cart/ada", "'cart/-$(my) cart'", "dunning/bob"} {
+		testkit.Eventually(t, kept, func() bool { return strings.Contains(s.run("app actor site "+kept, "", ""), "seen") })
 	}
-	if got := fmt.Sprint(report.Actors); got != "[{cart -$(my) cart} {dunning ada} {stock tea}]" {
-		t.Errorf("a repeated deletion names %s", got)
-	}
+	s.run("app delete site dunning/bob --with-owners --yes", "", "--with-owners applies to entities")
 }
 
-func TestDeletionNamesTheActorsThatDidNotFit(t *testing.T) {
-	s := startListeningSite(t)
-	s.apply(strings.Replace(listeningApp, "wait: 1s", "wait: 1d", 1))
-	var orders strings.Builder
-	for i := range 1001 {
-		fmt.Fprintf(&orders, `{"id":"o%d","user":"ada","basket":"b%04d"}`+"\n", i, i)
-	}
-	s.run("app send site order -", orders.String(), "exit 0")
-	const erase, cut = "app delete site user ada --yes", "more actors have had its events than are shown"
-	printedCommands(t, s.run(erase, "", cut), "app delete --yes site cart", 1000)
-	s.run("app delete --yes site cart b0000", "", "deleted cart b0000")
-	if report := s.run(erase, "", "site cart b1000"); strings.Contains(report, cut) {
-		t.Error("the list is complete, but the report says:", cut)
+const rememberingScript = `
+def on_order(ctx, event, decision):
+    ctx.state["buyer"] = event["user"]
+def forget(ctx):
+    ctx.state.pop("buyer")
+def on_line(ctx, event, decision): pass
+def on_unpaid(ctx, event, decision): pass
+`
+
+func TestDeletionFailsWhileAnActorHasTheKey(t *testing.T) {
+	s := listeningSite{t, startLimitApp(t)}
+	s.applyWith(strings.Replace(listeningApp, "wait: 1s", "wait: 1d", 1), rememberingScript)
+	s.run("app send site order - --wait", `{"id":"o1","user":"ada","basket":"b1"}`, "exit 0")
+	const erase, obstacle = "app delete site user ada", "the actor cart/b1 has the key in its state"
+	s.run(erase+" --dry-run", "", obstacle)
+	s.run(erase+" --dry-run", "", "1 place would keep user ada of site next: remove the key there first exit 1")
+	s.run(erase+" --dry-run -o json", "", `"obstacles": [ "`+obstacle)
+	s.run("app get site user ada -o json", "", `"n":1`)
+
+	s.run(erase+" --yes", "", obstacle)
+	s.run("app get site user ada -o json", "", `"n":0`)
+	s.run(erase+" --yes", "", "reason: ERASURE_INCOMPLETE exit 1")
+	s.run("app actor site cart/b1", "", "ada")
+
+	s.run("app call site cart/b1 forget", "", "exit 0")
+	s.run(erase+" --yes", "", "exit 0")
+	if history := s.run("history granary.actor/site/cart/b1 -o json", "", "forget"); strings.Contains(history, "ada") {
+		t.Errorf("the actor's history has the key:\n%s", history)
 	}
 }

@@ -178,7 +178,7 @@ func TestDeleteRoute(t *testing.T) {
 	w := serveShop(t)
 	w.expect(awaitedSales, `[{"user":"b"},{"user":"a/../b"}]`, 200, stored(2, 0))
 	w.expect("DELETE /entities/user/b?dry_run=1", "", 400, "unknown parameter")
-	w.expect("DELETE /entities/user/a/../b", "", 200, `{"existed":true}`)
+	w.expect("DELETE /entities/user/a/../b", "", 200, `{"existed":true,"erased":{"sale":1}}`)
 	w.expect("DELETE /entities/user/c", "", 200, `{"existed":false}`)
 	w.expect("DELETE /entities/removed/c", "", 404, "granary grain delete granary.entity/APP/ENTITY/KEY")
 	w.expect("DELETE /entities/pair/c", "", 400, "granary grain delete granary.entity/APP/ENTITY/KEY")

@@ -239,6 +239,28 @@ func TestRepeatedIDHasItsOwnCase(t *testing.T) {
 	}
 }
 
+func TestCasesStayWithoutAnErasedKey(t *testing.T) {
+	d := start(t)
+	d.Apply(labelled)
+	d.Send("payment", payment("a", 3, "ada", "stolen-phone", 100), payment("b", 2, "bob", "stolen-phone", 100),
+		payment("c", 1, "bob", "laptop", 100))
+	d.mark(d.await("a:open b:open c:open")[1], genuine)
+	d.must(d.DeleteEntity(t.Context(), &appv1.DeleteEntityRequest{App: "pay", Entity: "device", Key: "stolen-phone"}))
+	cases := d.await("a:open b:genuine:anonymous c:open")
+	for i, kept := range []string{"ada", "bob", "laptop"} {
+		shown := fmt.Sprint(cases[i], d.get(cases[i]))
+		if strings.Contains(shown, "stolen-phone") || !strings.Contains(shown, kept) {
+			t.Errorf("want %s and not the erased device in %s", kept, shown)
+		}
+	}
+	if found := d.list(&pb.ListCasesRequest{Key: "stolen-phone"}); len(found) > 0 {
+		t.Errorf("the erased key finds %v", found)
+	}
+	d.mark(cases[0], fraudulent)
+	d.await("a:fraud:anonymous b:genuine:anonymous c:open")
+	d.awaitLabels("a", "fraud=true")
+}
+
 func TestFiltersAndPagesEqualAScan(t *testing.T) {
 	d, random := start(t), rand.New(rand.NewPCG(5, 7))
 	const each = 150
