@@ -12,7 +12,7 @@ type openLetter struct {
 	index   uint64
 	ordinal uint32
 	time    int64
-	body    uint64 // hash of its event
+	body    uint64 // see eventHash
 	met     bool   // its key was found
 }
 
@@ -24,6 +24,7 @@ type lastRecord struct {
 	seq     uint64
 	of      string // seq of the dead letter that it is a second run of
 	body    uint64
+	marked  bool // it may have lost of
 	again   bool // it has a sender and no cause
 }
 
@@ -36,8 +37,9 @@ func (s *shard) noteDead(r *record, grain string) {
 	s.endsAlone()
 	of := r.retryOf()
 	s.last = lastRecord{index: s.index, ordinal: r.ordinal, grain: grain, seq: r.seq, of: of, again: r.sender.kind != "" && r.cause.index == 0}
+	s.last.marked = r.marked()
 	if r.kindOf == deadLetter || of != "" {
-		s.last.body = bodyHash(r.event, r.payload)
+		s.last.body = s.eventHash(r, r.event, r.payload)
 	}
 	if r.kindOf == deadLetter {
 		s.dead[deadName(grain, r.seq)] = &openLetter{index: s.index, ordinal: r.ordinal, time: r.time, body: s.last.body}
@@ -83,10 +85,11 @@ func (s *shard) settle(r *record, grain string) {
 		s.at(r, "seq %d is resolved as %s; expected retried or dropped", r.seq, printable(r.reason))
 	case s.last.index != s.index || s.last.grain != grain:
 		s.at(r, "seq %d is resolved as retried, but no retry precedes the resolution in the same entry", r.seq)
+	case s.last.marked:
 	case s.last.of != strconv.FormatUint(r.seq, 10):
 		s.at(r, "seq %d is resolved as retried, but the preceding turn, seq %d, does not refer to it", r.seq,
 			s.last.seq)
-	case d != nil && s.last.body != d.body:
+	case d != nil && differ(s.last.body, d.body):
 		s.at(r, "seq %d is resolved as retried, but the preceding turn, seq %d, ran a different event", r.seq,
 			s.last.seq)
 	}

@@ -292,6 +292,9 @@ func (s *shard) compareID(k, rest []byte, c *cursor) {
 	if s.belowFloor(index) {
 		s.require(slices.Concat(prefix(s.id, keyIDReceipt), rest[:8], bigEndian(index)))
 	}
+	if s.redactedIDs[mark{index: index, ordinal: ordinal}] {
+		return
+	}
 	want, ok := s.ids[hash]
 	if !ok || want.time != time {
 		if s.uncheckable(index, uint64(time)/bucketMicros) {

@@ -153,7 +153,7 @@ func readEntry(data []byte, begin func(header) bool, fn func(*record) bool) erro
 	switch {
 	case c.err != nil:
 		return c.err
-	case h.feature > 4:
+	case h.feature > 5:
 		return fmt.Errorf("feature level %d: written by a later version", h.feature)
 	case h.codec|h.dictionary|h.key != 0:
 		return fmt.Errorf("codec %d, dictionary %d, key %d: written by a later version", h.codec, h.dictionary, h.key)
@@ -210,13 +210,15 @@ const (
 	floorRaise     = 16
 	erasure        = 17
 	prune          = 18
-	lastOfRecord   = prune
+	redaction      = 19
+	lastOfRecord   = redaction
 )
 
 var recordNames = [...]string{input: "input", void: "void", deadLetter: "dead letter", snapshot: "snapshot", logicChange: "logic change",
 	tombstone: "tombstone", timer: "timer", session: "session", expiry: "expiry", compaction: "compaction mark",
 	answer: "answer", settlement: "settlement", split: "split", replacement: "state replacement",
-	manifestChange: "manifest change", floorRaise: "floor", erasure: "erasure", prune: "prune"}
+	manifestChange: "manifest change", floorRaise: "floor", erasure: "erasure", prune: "prune",
+	redaction: "redaction"}
 
 // Types of effects.
 const (

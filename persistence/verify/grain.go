@@ -37,6 +37,7 @@ type grain struct {
 	deleting        bool   // the last turn called Delete
 
 	held     replayFindings
+	redacted bool // the last record is a redaction, whose state replacement is still to come
 	replaced bool // the last record is a state replacement, whose snapshot is still to come
 
 	// A snapshot of which some chunks were read; they stand one behind the other.
@@ -70,6 +71,7 @@ func (s *shard) newGrain(r *record) *grain {
 
 // numbered takes a record that has a seq.
 func (g *grain) numbered(s *shard, r *record) {
+	g.redacted = g.redacted && r.kindOf != replacement
 	g.checkReplaced(s)
 	g.overwriteHead(s, r)
 	if g.unplaced() && r.back != 0 && r.back < s.index {
@@ -148,6 +150,9 @@ func (g *grain) turn(s *shard, r *record) {
 	case !known:
 		g.unrun(s, fmt.Sprintf("kind %s ran with version %d, but the catalog has version %d", g.kind.Name, r.logic,
 			g.kind.Version))
+		return
+	case r.marked():
+		g.unrun(s, redactedReason)
 		return
 	case g.state == nil:
 		g.unrun(s, g.unknown)
@@ -271,7 +276,7 @@ func (g *grain) snapshot(s *shard, r *record) {
 			g.listLastSnapshot()
 		}
 		g.openAt, g.chunks, g.openWant, g.ranBy = at, nil, nil, 0
-		if g.state != nil {
+		if g.state != nil && !r.marked() {
 			var err error
 			if g.openWant, err = g.kind.AppendState([]byte{}, g.state); err != nil {
 				g.differs(s, r, "cannot encode the replayed state: %v", err)

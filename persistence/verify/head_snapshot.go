@@ -90,7 +90,7 @@ func (s *shard) compareHeadSnapshot(k []byte, c *cursor, index uint64, g *grain)
 		s.wrongKey(k, "the snapshot is truncated")
 	case binary.LittleEndian.Uint32(c.rest) != uint32(xxhash.Sum64(c.rest[4:])):
 		s.wrongKey(k, "the snapshot does not match its checksum")
-	case s.v.format < latestFormat:
+	case s.v.format < headSnapshotFormat:
 		s.wrongKey(k, "has a snapshot, but the store has format %d", s.v.format)
 	case g == nil || g.inHead == 0 && index+at.back <= s.removed:
 	case g.inHead != at.sum(ordinal, logic, c.rest[4:]):

@@ -53,6 +53,10 @@ func (s *shard) idOf(index uint64, r *record) knownID {
 }
 
 func (s *shard) eventID(r *record, grain string) {
+	if r.marked() {
+		s.redactedIDs[s.placeOf(r)] = true
+		return
+	}
 	hash, k := idHash(grain, r.source, r.id), s.idOf(s.index, r)
 	if old, ok := s.ids[hash]; ok && r.time-old.time < old.window {
 		s.at(r, "id %s of source %s duplicates index %d record %d within the deduplication window", printable(r.id),

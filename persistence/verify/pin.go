@@ -94,10 +94,17 @@ func receiptSum(r *record) uint64 {
 		flags++
 	}
 	var check uint32
-	if r.sequence != 0 {
+	if r.sequence != 0 && !r.marked() {
 		check = uint32(xxhash.Sum64(r.key) ^ bodyHash(r.event, r.payload))
 	}
 	return sum(r.seq, flags, r.sequence, uint64(check))
+}
+
+// uncheckedReceiptSum is for a turn that a pending redaction has marked.
+func uncheckedReceiptSum(r *record) uint64 {
+	marked := *r
+	marked.extensions = []uint64{redactedExtension}
+	return receiptSum(&marked)
 }
 
 func reminderSum(id uint64) func(*record) uint64 {
@@ -200,11 +207,25 @@ func (s *shard) loadReceipts(k []byte, c *cursor) {
 // comparePins compares a record with its copies.
 func (s *shard) comparePins(r *record) {
 	for left := s.copies[s.index]; len(left) > 0 && left[0].ordinal == r.ordinal; left = left[1:] {
-		if c := left[0]; r.kindOf != compaction && c.sumOf(r) != c.sum {
+		if c := left[0]; r.kindOf != compaction && !s.repeats(c, r) {
 			s.wrongKey(c.key, "differs from record %d of index %d", r.ordinal, s.index)
 		}
 		s.copies[s.index] = left[1:]
 	}
+}
+
+// repeats reports whether a copy agrees with a record. Outcomes, reminders and dead letters follow a redaction at once.
+// States and receipts may be of the original, as may all that awaits its pruning.
+func (s *shard) repeats(c pinnedCopy, r *record) bool {
+	stored := c.sumOf(r) == c.sum
+	current := stored
+	s.withReplacement(r, func(with *record) { current = c.sumOf(with) == c.sum })
+	follows := c.key[8] == keyOutcome || c.key[8] == keyPin && c.key[len(c.key)-9] != pinState
+	if follows && s.v.owner(grainOf(c.key)) == s.id {
+		return current
+	}
+	unchecked := c.key[8] == keyProducerReceipt && s.v.format >= redactionFormat && c.sum == uncheckedReceiptSum(r)
+	return current || stored || r.marked() || unchecked
 }
 
 // strayPins reports copies of records that never existed.

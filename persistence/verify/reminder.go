@@ -18,7 +18,7 @@ type pending struct {
 	id         uint64
 	due, every uint64
 	at         mark
-	body       uint64  // hash of the event
+	body       uint64  // see eventHash
 	met        [2]bool // its keys were found, by family
 }
 
@@ -46,19 +46,22 @@ func (s *shard) reminders(r *record, grain string) {
 		name := timerName(grain, e.timer)
 		switch e.kindOf {
 		case remind:
-			if p := s.pending[name]; p != nil && !s.deletedSince(grain, p.at.index) {
+			if p := s.pending[name]; p != nil && !s.deletedSince(grain, p.at.index) && !s.mayBeCanceled(p) {
 				s.at(r, "effect %d sets reminder %d, which is already pending", i, e.timer)
 			}
 			if e.timer == 0 || e.due < uint64(r.time) {
 				s.at(r, "effect %d sets reminder %d, due at %d, before the time of the record", i, e.timer, e.due)
 			}
 			s.pending[name] = &pending{grain: grain, id: e.timer, due: e.due, every: e.every, at: mark{s.index, r.ordinal, uint32(i)},
-				body: bodyHash(e.event, e.payload)}
+				body: s.eventHash(r, e.event, e.payload)}
 		case cancel:
 			delete(s.pending, name)
 		}
 	}
 }
+
+// mayBeCanceled reports whether a redaction may have dropped the effect that has canceled a reminder.
+func (s *shard) mayBeCanceled(p *pending) bool { return p.at.index <= s.lossyAt[p.grain] }
 
 // fired takes the firing of a reminder: of one that is pending, with its event, and not before its time. It is consumed
 // whatever came of the turn.
@@ -79,7 +82,7 @@ func (s *shard) fired(r *record, grain string) {
 		return
 	case uint64(r.time) < p.due:
 		s.at(r, "reminder %d fires %d µs early", r.timer, p.due-uint64(r.time))
-	case p.body != bodyHash(r.event, r.payload):
+	case differ(p.body, s.eventHash(r, r.event, r.payload)):
 		s.at(r, "reminder %d fires with a different event from the one set by %v", r.timer, p.at)
 	}
 	if p.every == 0 {
@@ -153,7 +156,7 @@ func (s *shard) missingTimers() {
 	for _, name := range sortedKeys(s.pending) {
 		p := s.pending[name]
 		for family, what := range [...]string{"timer by due time", "timer by grain"} {
-			if !p.met[family] {
+			if !p.met[family] && !s.mayBeCanceled(p) {
 				s.find(0, None, what+" "+p.name(), "is missing, but the log up to the applied index %d requires it",
 					s.applied.index)
 			}

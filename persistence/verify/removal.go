@@ -8,8 +8,9 @@ import (
 
 // Families of erasure keys.
 const (
-	erasuresByGrain = 0
-	erasuresByIndex = 1
+	erasuresByGrain     = 0
+	erasuresByIndex     = 1
+	replacementsByPlace = 2
 )
 
 // skipTo continues after entries that are gone. Anything may have happened in them, so the model starts over.
@@ -29,10 +30,10 @@ func (s *shard) placeholder() {
 	s.v.sends.partial[s.id] = true
 }
 
-// incomplete reports whether a grain's first records may have been removed. Removal always leaves a suffix.
+// incomplete reports whether a grain's first records may have been removed, or some of its effects.
 func (s *shard) incomplete(name string) bool {
 	g := s.grains[name]
-	return s.removed > 0 && (g == nil || g.resumed)
+	return s.removed > 0 && (g == nil || g.resumed || s.lossyAt[name] > 0)
 }
 
 // resume starts the model of a grain at its oldest remaining record or base snapshot.
@@ -58,11 +59,20 @@ func (s *shard) deleteGrain(r *record, name string) {
 	if st := s.states[name]; st != nil {
 		st.met = false
 	}
-	switch key := prefix(s.id, keyErasure); {
+	s.requireErasure(r, name)
+}
+
+func (s *shard) erasureIndexKey(at uint64, name string) []byte {
+	return slices.Concat(prefix(s.id, keyErasure), []byte{erasuresByIndex}, bigEndian(at), []byte(name))
+}
+
+// requireErasure checks that a tombstone or a redaction is either pending or gone from the segments.
+func (s *shard) requireErasure(r *record, name string) {
+	switch {
 	case !s.mine() || s.index > s.applied.index:
 	case s.index > s.erasedThrough:
-		s.require(slices.Concat(key, []byte{erasuresByGrain}, []byte(name)))
-		s.require(slices.Concat(key, []byte{erasuresByIndex}, bigEndian(s.index), []byte(name)))
+		s.require(slices.Concat(prefix(s.id, keyErasure), []byte{erasuresByGrain}, []byte(name)))
+		s.require(s.erasureIndexKey(s.index, name))
 	case s.index <= s.applied.floor:
 		s.at(r, "the manifest says that this grain was erased, but a segment still has its records")
 	}
@@ -131,6 +141,10 @@ func (s *shard) checkOwner(k []byte) bool {
 
 // compareErasure checks that a pending erasure will remove only records of a deleted grain.
 func (s *shard) compareErasure(k, rest []byte, c *cursor) {
+	if len(rest) > 0 && rest[0] == replacementsByPlace {
+		s.compareReplacement(k, c)
+		return
+	}
 	through, at := c.number("last index to erase"), c.number("index or time")
 	var name string
 	switch {
@@ -138,6 +152,9 @@ func (s *shard) compareErasure(k, rest []byte, c *cursor) {
 		name = string(rest[1:])
 	case len(rest) > 9 && rest[0] == erasuresByIndex:
 		name, at = string(rest[9:]), binary.BigEndian.Uint64(rest[1:])
+		if len(c.rest) > 0 && c.number("first replaced index") >= at {
+			c.fail("the first replaced record does not precede the redaction")
+		}
 	default:
 		c.fail("malformed erasure key")
 	}

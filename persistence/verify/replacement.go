@@ -38,8 +38,12 @@ func (g *grain) replace() {
 	g.state, g.unknown = nil, "a state replacement has no snapshot"
 }
 
-// checkReplaced reports a state replacement whose snapshot did not follow.
+// checkReplaced reports a redaction without a state replacement, and a state replacement without a snapshot.
 func (g *grain) checkReplaced(s *shard) {
+	if g.redacted {
+		s.find(g.entry, None, g.name, "the redaction after seq %d has no state replacement", g.seq)
+		g.redacted = false
+	}
 	if g.replaced {
 		s.find(g.entry, None, g.name, "the state replacement at seq %d has no snapshot", g.seq)
 		g.replaced = false

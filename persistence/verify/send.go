@@ -150,7 +150,8 @@ func (x *sends) sent(s *shard, r *record) {
 // next is compared with it.
 func (x *sends) taken(s *shard, r *record, m mark) {
 	sender := grainKey(r.tenant, r.sender.kind, r.sender.key)
-	if !s.v.owned(sender, r.sender.shard, m.index) {
+	isErased := len(r.sender.key) == 0 && r.marked()
+	if !isErased && !s.v.owned(sender, r.sender.shard, m.index) {
 		s.at(r, "was sent by %s from shard %d, but that grain belongs to shard %d",
 			grainName(r.tenant, r.sender.kind, r.sender.key), r.sender.shard, s.v.owner(sender))
 	}

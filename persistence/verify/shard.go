@@ -34,6 +34,7 @@ type shard struct {
 	applied appliedState
 	tiers
 	pins
+	redactions
 
 	// Where the log is.
 	index    uint64 // of the last entry read
@@ -190,6 +191,7 @@ func (s *shard) read() error {
 		s.checkSegments()
 	}
 	s.loadPins()
+	s.loadReplacements()
 	if err := s.loadStates(); err != nil {
 		return err
 	}
@@ -396,6 +398,7 @@ func (s *shard) record(r *record) {
 		s.lastTime = max(s.lastTime, r.time)
 		return
 	}
+	s.noteRedacted(r)
 	if s.mine() {
 		if r.time < s.lastTime {
 			s.at(r, "journal time decreases from %d to %d µs", s.lastTime, r.time)
@@ -424,6 +427,9 @@ func (s *shard) record(r *record) {
 		return
 	case manifestChange, floorRaise, prune:
 		s.maintenance(r)
+		return
+	case redaction:
+		s.redaction(r)
 		return
 	case erasure: // of a grain that another shard owns
 		return

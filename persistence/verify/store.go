@@ -53,8 +53,12 @@ const (
 // floorFormat is the first store format with the keys from keyPin on.
 const floorFormat = 3
 
-// latestFormat has the same keys. It may list segments of format 2, and have snapshots in heads.
-const latestFormat = 5
+// Later formats have the same types of keys. They add segments of format 2, snapshots in heads, and replacements.
+const (
+	headSnapshotFormat = 5
+	redactionFormat    = 6
+	latestFormat       = redactionFormat
+)
 
 var keyNames = map[byte]string{keyLog: "log", keyHard: "hard", keyApplied: "applied", keyHead: "head", keySnap: "snap", keyInbox: "inbox",
 	keyOutbox: "outbox", keyProducer: "producer", keyID: "id", keyNode: "node", keyState: "state", keyLogic: "logic", keyReply: "reply", keyDead: "dead", keyMeta: "meta",
@@ -102,6 +106,8 @@ func describeInShard(k []byte) string {
 	case kind == keyPin && len(rest) > 10:
 		n := len(rest) - 10
 		return fmt.Sprintf("%s %s %d/%d", name, describeGrain(rest[:n]), rest[n+1], binary.BigEndian.Uint64(rest[n+2:]))
+	case kind == keyErasure && len(rest) == 13 && rest[0] == replacementsByPlace:
+		return fmt.Sprintf("replacement %d/%d", binary.BigEndian.Uint64(rest[1:]), binary.BigEndian.Uint32(rest[9:]))
 	case kind == keyHead || kind == keyState:
 		return name + " " + describeGrain(rest)
 	case len(rest) > 0:
