@@ -108,7 +108,7 @@ func (g *Gateway) wire() []api.Method {
 	})
 	provide(w, func() app.Secrets { return app.Secrets{Sources: b.apps.Sources} })
 	provide(w, func() app.Catalogs { return app.Catalogs{Catalogs: b.apps.Catalogs} })
-	provide(w, func() app.Actors { return app.Actors{Service: b.apps.Actors} })
+	provide(w, func() app.Actors { return app.Actors{Service: b.apps.Actors, Erase: b.apps.Erase} })
 	provide(w, func() app.Labels { return app.Labels{Ingest: b.apps.Ingest} })
 	provide(w, func() app.Retractions { return app.Retractions{Service: b.apps.Retractions} })
 	provide(w, func() feast.Service { return feast.Service{Apps: b.apps.Registry, Reads: b.apps.Reads, Guard: g.guard} })

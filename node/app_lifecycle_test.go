@@ -40,7 +40,11 @@ import (
 type appCluster struct{ *aging }
 
 func newAppCluster(t *testing.T, nodes int, tune func(*ProcessOptions)) appCluster {
-	c := appCluster{&aging{retaining: &retaining{archiving: newArchiving(t, nodes)}}}
+	return startAppCluster(newArchiving(t, nodes), tune)
+}
+
+func startAppCluster(stopped *archiving, tune func(*ProcessOptions)) appCluster {
+	c, nodes := appCluster{&aging{retaining: &retaining{archiving: stopped}}}, len(stopped.procs)
 	c.shards = 2
 	c.tune = func(o *ProcessOptions) {
 		kinds, err := grains.NewCatalog(append(slices.Concat(queue.Kinds(), kinds.All()), retention.Kind.MustDefine())...)

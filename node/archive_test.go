@@ -29,6 +29,10 @@ type archiving struct {
 
 func newArchiving(t *testing.T, nodes int) *archiving {
 	t.Parallel()
+	return newSerialArchiving(t, nodes)
+}
+
+func newSerialArchiving(t *testing.T, nodes int) *archiving {
 	c := &archiving{three: newThree(t, nodes, 1), urls: make([]string, nodes)}
 	fs := errorfs.Wrap(vfs.Default, errorfs.InjectorFunc(func(errorfs.Op) error {
 		if c.down.Load() {

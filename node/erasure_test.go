@@ -18,8 +18,10 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"google.golang.org/grpc/codes"
 
+	"github.com/granary-dev/granary/cluster/history/columns"
 	"github.com/granary-dev/granary/persistence/archive"
 	"github.com/granary-dev/granary/persistence/segment"
+	scanv1 "github.com/granary-dev/granary/proto/granary/scan/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -43,6 +45,8 @@ func filesWith(ctx context.Context, dir, marker string) (found []string, err err
 			decoded, err = decodeTable(ctx, raw)
 		case strings.HasSuffix(path, ".seg"):
 			decoded, err = decodeSegment(ctx, path, raw)
+		case strings.HasSuffix(path, ".col"):
+			decoded, err = decodeColumns(ctx, path)
 		}
 		if bytes.Contains(decoded, []byte(marker)) {
 			found = append(found, path+" decoded")
@@ -110,6 +114,39 @@ func decodeSegment(ctx context.Context, path string, raw []byte) (out []byte, er
 			return nil, err
 		}
 		out = append(out, g.Name...)
+	}
+	return out, nil
+}
+
+// decodeColumns fails if the copy has outlasted its segment.
+func decodeColumns(ctx context.Context, path string) (out []byte, err error) {
+	of := strings.TrimSuffix(path, ".col")
+	raw, err := os.ReadFile(of)
+	if err != nil {
+		return nil, err
+	}
+	r, err := columns.Open(ctx, archive.NewDir(vfs.Default, filepath.Dir(path)),
+		segment.Info{Name: filepath.Base(of), Checksum: binary.LittleEndian.Uint64(raw[len(raw)-8:])})
+	if err != nil {
+		return nil, err
+	}
+	defer r.Close()
+	all := &columns.Selection{Columns: &scanv1.Columns{WholeJson: true, AllValues: true}, AllEventFields: true}
+	for field := range int32(32) {
+		all.RoutingFields, all.DecisionFields = append(all.RoutingFields, field), append(all.DecisionFields, field)
+	}
+	for _, group := range r.Groups() {
+		for _, info := range group.Tables {
+			table, err := r.Table(ctx, info, all)
+			for ; err == nil && table != nil && !table.Done(); table.Next() {
+				var payload []byte
+				payload, err = table.Payload()
+				out = slices.Concat(out, table.Row().Key, payload, table.Value())
+			}
+			if err != nil {
+				return nil, err
+			}
+		}
 	}
 	return out, nil
 }

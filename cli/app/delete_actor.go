@@ -45,8 +45,8 @@ func (d *deletion) deleteActor(ctx context.Context, a *cli.App, conn grpc.Client
 	}
 	text := d.subject() + " does not exist"
 	if existed {
-		text = fmt.Sprintf("%s %s, with its timers, history and dead letters\nits values may stay in other actors, "+
-			"and in the messages, events and requests that it has sent", d.tense("deleted", "would delete"), d.subject())
+		text = fmt.Sprintf("%s %s, with its timers, history, dead letters and messages",
+			d.tense("deleted", "would delete"), d.subject())
 	}
 	view := map[string]any{"app": d.App, "actor": d.Entity, "key": d.Key, "dryRun": d.dryRun, "existed": existed}
 	return a.Result(view, text)

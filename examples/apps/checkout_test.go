@@ -22,6 +22,7 @@ import (
 	"github.com/granary-dev/granary/examples/apps"
 	"github.com/granary-dev/granary/node"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	"github.com/granary-dev/granary/test/testkit/people"
 	"github.com/granary-dev/granary/test/testkit/testapp"
 )
 
@@ -77,7 +78,7 @@ func serve(t *testing.T, template string) *server {
 		}
 	})
 	s.app = testapp.New(t, s.conn)
-	s.app.Apply(apps.Source(template))
+	s.app.App = must(people.Apply(t.Context(), s.conn, template, ""))
 	return s
 }
 

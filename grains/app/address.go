@@ -58,6 +58,9 @@ func DeletionMarker(g grains.Ref) grains.Ref {
 	return DeletionRef(g.Key + "\x00" + g.Kind) // another version may have an entity with the actor's name
 }
 
+// ActorHash is the [KeyHash] of an actor's grain key. It differs from that of an entity with the same name.
+func ActorHash(key string) uint64 { return KeyHash(key + "\x00" + ActorKind) }
+
 // PersonKey returns the key under which an app's deletions note that a grain key was erased as a person's.
 func PersonKey(key string) string { return key + "\x00person" }
 

@@ -42,7 +42,8 @@ func (s *Service) DeleteEntity(ctx context.Context, req *appv1.DeleteEntityReque
 	if err != nil {
 		return nil, err
 	}
-	if err := v.erase(ctx, req); err != nil {
+	err = v.erase(ctx, req, phase{"searching the history", v.run}, phase{"deleting", v.deleteGrains})
+	if err != nil {
 		return nil, explainFailure(err)
 	}
 	return v.response, nil

@@ -36,20 +36,18 @@ type job struct {
 	reported time.Time
 }
 
-// erase makes one attempt. Each starts over with a survey, and adds the scopes of the earlier ones.
-func (s *survey) erase(ctx context.Context, req *appv1.DeleteEntityRequest) error {
-	steps := []struct {
-		phase string
-		run   func(context.Context) error
-	}{
-		{"searching the history", s.run},
-		{"deleting", s.deleteGrains},
-		{"redacting copies", s.sweep},
-		{"redacting actors", s.sweepActors},
-	}
+// phase is a part of an erasure, with the name that its status shows.
+type phase struct {
+	name string
+	run  func(context.Context) error
+}
+
+// erase makes one attempt, in which the sweep follows some phases.
+func (s *survey) erase(ctx context.Context, req *appv1.DeleteEntityRequest, steps ...phase) error {
+	steps = append(steps, phase{"redacting copies", s.sweep}, phase{"redacting actors", s.sweepActors})
 	err := s.startJob(ctx, req)
 	for i := 0; err == nil && i < len(steps); i++ {
-		s.job.status.Phase, s.job.status.Done = steps[i].phase, 0
+		s.job.status.Phase, s.job.status.Done = steps[i].name, 0
 		err = steps[i].run(ctx)
 	}
 	if err != nil {
@@ -69,15 +67,15 @@ func (s *survey) erase(ctx context.Context, req *appv1.DeleteEntityRequest) erro
 
 // jobIDs returns that of the erasure, and for a person that of the plain one, which it replaces.
 func (s *survey) jobIDs() []string {
-	ids := []string{app.ErasureID(s.scope.Erased.Hash, false)}
+	ids := []string{app.ErasureID(s.hash, false)}
 	if s.withOwners {
-		ids = append(ids, app.ErasureID(s.scope.Erased.Hash, true))
+		ids = append(ids, app.ErasureID(s.hash, true))
 	}
 	return ids
 }
 
 func (s *survey) startJob(ctx context.Context, req *appv1.DeleteEntityRequest) error {
-	hash := s.scope.Erased.Hash
+	hash := s.hash
 	s.job = &job{grains: s.Grains, status: &appv1.ErasureStatus{App: s.name, Id: app.ErasureID(hash, req.WithOwners),
 		Entity: req.Entity, WithOwners: req.WithOwners, Phase: "starting"}}
 	_, err := s.Grains.CommitToAll(ctx, &pb.Erasure{Request: req, Hash: hash}, s.job.grain().String())

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 
 	"google.golang.org/grpc/codes"
 
@@ -61,12 +62,21 @@ func (s *Service) watch(ctx context.Context, name, id string) error {
 	return ctx.Err()
 }
 
+func (s *Service) repeat(ctx context.Context, req *appv1.DeleteEntityRequest) (err error) {
+	if actor, isActor := strings.CutPrefix(req.Entity, app.ActorGrain("")); isActor {
+		_, err = s.DeleteActor(ctx, &appv1.DeleteActorRequest{App: req.App, Actor: actor, Key: req.Key})
+	} else {
+		_, err = s.DeleteEntity(ctx, req)
+	}
+	return err
+}
+
 // Resume makes another attempt at an erasure. It records a failure that a repeat would not cure.
 func (s *Service) Resume(ctx context.Context, status *appv1.ErasureStatus) error {
 	state := &pb.Erasure{}
 	err := s.Grains.Get(ctx, app.ErasureRef(status.App, status.Id).String(), state)
 	if err == nil && state.Request != nil {
-		_, err = s.DeleteEntity(ctx, state.Request)
+		err = s.repeat(ctx, state.Request)
 	}
 	refusal, isRefusal := errors.AsType[*answer.Refusal](err)
 	switch {

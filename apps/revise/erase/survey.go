@@ -27,8 +27,9 @@ type survey struct {
 	name   string
 	app    *registry.App
 	entity *plan.Entity
-	// key is a grain key.
-	key string
+	// key is a grain key, and hash names its erasure.
+	key  string
+	hash uint64
 	// oneGeneration says that the request has the form ENTITY@GENERATION.
 	oneGeneration bool
 	// isPerson says that the request has with_owners, and that the key may be a person's.
@@ -76,8 +77,9 @@ func (s *Service) newSurvey(ctx context.Context, req *appv1.DeleteEntityRequest)
 		return nil, err
 	}
 	v.withOwners, v.isPerson = req.WithOwners, req.WithOwners && v.mayBePerson()
+	v.hash = app.KeyHash(v.key)
 	v.scope = &pb.Scope{App: v.name, Key: v.clientKey(), Item: v.isItem(), PairedSeries: a.PairedSeries(),
-		Erased: &pb.ErasedKey{Entity: v.entity.GrainName(), Hash: app.KeyHash(v.key)}}
+		Erased: &pb.ErasedKey{Entity: v.entity.GrainName(), Hash: v.hash}}
 	return v, nil
 }
 

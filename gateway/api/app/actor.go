@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/granary-dev/granary/apps/revise/erase"
 	"github.com/granary-dev/granary/apps/serve/appjson"
 	"github.com/granary-dev/granary/apps/write/actorcall"
 	"github.com/granary-dev/granary/cluster/routing"
@@ -27,7 +28,10 @@ var (
 )
 
 // Actors serves ActorService, except for CallActor, which the gateway serves with the other ways to publish.
-type Actors struct{ Service *actorcall.Service }
+type Actors struct {
+	Service *actorcall.Service
+	Erase   *erase.Service
+}
 
 // Methods implements [api.Service].
 func (s *Actors) Methods() []api.Method {
@@ -50,7 +54,7 @@ func (s *Actors) listCalls(ctx context.Context, req *appv1.ListActorCallsRequest
 }
 
 func (s *Actors) deleteActor(ctx context.Context, req *appv1.DeleteActorRequest) (*appv1.DeleteActorResponse, error) {
-	return s.Service.Delete(ctx, req)
+	return s.Erase.DeleteActor(ctx, req)
 }
 
 // CallActor is ActorService.CallActor, after the gateway's admission.

@@ -69,7 +69,7 @@ func (e *edit) eventJSON(event, json string) (_ string, lostKey bool) {
 		case removed || kept:
 			return removed
 		case !e.texts[text]:
-			e.Mentioned = e.Mentioned || text == e.scope.Key && value.Type == gjson.String
+			e.Mentioned = e.Mentioned || e.isKey(text) && value.Type == gjson.String
 			return false
 		case text != e.scope.Key || len(rules) == 0:
 			e.InEvents = append(e.InEvents, text)

@@ -43,7 +43,7 @@ func init() {
 		"entity.v1.Fetch.owner", "entity.v1.WaitingRetraction.owner", "entity.v1.RecordRef.owner")
 	treat(grainKey(app.CaseKind),
 		"entity.v1.Labelling.key", "entity.v1.Opening.key", "entity.v1.Mark.case", "entity.v1.RetractEvent.cases")
-	treat(grainKey(app.ActorKind), "actor.v1.Waiter.caller", "actor.v1.Outbound.caller")
+	treat((*edit).caller, "actor.v1.Waiter.caller", "actor.v1.Outbound.caller")
 	treat((*edit).grainName, "entity.v1.ResolveReview.owner")
 	treat((*edit).actorName,
 		"entity.v1.Sender.actor", "entity.v1.Notice.actors", "actor.v1.Request.to", "actor.v1.Answer.to")

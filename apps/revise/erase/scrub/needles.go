@@ -20,7 +20,7 @@ const minPlainRun = 6
 
 // Needles returns bytes of which a record has one if the scrubber may change it.
 func (s *Scrubber) Needles() [][]byte {
-	all := map[string]bool{string(LostNeedle(s.scope.Erased.GetHash())): true}
+	all := map[string]bool{string(LostNeedle(s.scope.Erased.GetHash())): s.scope.Erased != nil}
 	texts := append(slices.Clip(s.scope.Texts), s.scope.Key)
 	for _, r := range s.scope.Rules {
 		for _, m := range r.Members {

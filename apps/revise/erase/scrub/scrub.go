@@ -51,7 +51,7 @@ func New(scope *pb.Scope, catalog *grains.Catalog) *Scrubber {
 	}
 	for _, set := range []map[string]bool{s.grains, s.actors} {
 		for _, name := range slices.Collect(maps.Keys(set)) {
-			if key, isActor := strings.CutPrefix(name, app.ActorGrain("")); isActor {
+			if key, isActor := strings.CutPrefix(name, app.ActorGrain("")); isActor && scope.Erased != nil {
 				set[OutboxesOf(key)] = true
 			}
 		}

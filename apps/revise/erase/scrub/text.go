@@ -7,6 +7,7 @@ import (
 
 	"github.com/granary-dev/granary/grains/app"
 	"github.com/granary-dev/granary/grains/app/aggregate"
+	"github.com/granary-dev/granary/grains/app/kinds/actorkind"
 	"github.com/granary-dev/granary/grains/app/kinds/entitykind"
 	"github.com/granary-dev/granary/grains/app/plan"
 )
@@ -20,8 +21,10 @@ func (e *edit) removeIf(erased bool, text string) string {
 	return ""
 }
 
+// isKey reports whether the value of a field is the key. An actor's key is no such value.
 func (s *Scrubber) isKey(text string) bool {
-	return text == s.scope.Key || aggregate.MayBeCut(text) && text == aggregate.Truncate(s.scope.Key)
+	key := s.scope.Key
+	return s.scope.Erased != nil && (text == key || aggregate.MayBeCut(text) && text == aggregate.Truncate(key))
 }
 
 func (e *edit) text(text string) string { return e.removeIf(!e.late && e.texts[text], text) }
@@ -78,6 +81,15 @@ func (e *edit) isDeleted(kind, key string) bool {
 
 func grainKey(kind string) treatment {
 	return func(e *edit, key string) string { return e.removeIf(e.isDeleted(kind, key), key) }
+}
+
+// caller keeps a waiting request valid. Its result goes to an actor that does not exist, which drops it.
+func (e *edit) caller(key string) string {
+	if !e.isDeleted(app.ActorKind, key) {
+		return key
+	}
+	name, actor, _ := actorkind.SplitKey(key)
+	return actorkind.Prefix(name, actor) + Erased
 }
 
 func (e *edit) grainName(name string) string {

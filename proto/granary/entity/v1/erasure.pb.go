@@ -25,7 +25,7 @@ const (
 // Erasure is the state of granary.erasure/APP/ID, and the event that starts an attempt.
 type Erasure struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// What to erase. A restore may know only the hash of the key.
+	// What to erase. For an actor, the entity is granary.actor/ACTOR. A restore may know only the hash of the key.
 	Request *v1.DeleteEntityRequest `protobuf:"bytes,1,opt,name=request,proto3" json:"request,omitempty"`
 	// The hash of the grain key.
 	Hash          uint64 `protobuf:"fixed64,2,opt,name=hash,proto3" json:"hash,omitempty"`
@@ -95,7 +95,7 @@ type Scope struct {
 	App string `protobuf:"bytes,6,opt,name=app,proto3" json:"app,omitempty"`
 	// The key as clients write it. Unless it is among the texts, it also stands for other things.
 	Key string `protobuf:"bytes,7,opt,name=key,proto3" json:"key,omitempty"`
-	// What an event keeps of the key.
+	// What an event keeps of the key. Unset for the key of an actor, whose waiting requests are still sent.
 	Erased *ErasedKey `protobuf:"bytes,8,opt,name=erased,proto3" json:"erased,omitempty"`
 	// The names of the fields and members that have the key.
 	Names []string `protobuf:"bytes,9,rep,name=names,proto3" json:"names,omitempty"`
