@@ -55,7 +55,7 @@ func (s droppingStream) SendMsg(m any) error {
 func startLabelled(t *testing.T) appFixture {
 	s := testnode.Serve(t, node.ProcessOptions{
 		Options: node.Options{Catalog: testapp.Catalog(importlog.Kind.MustDefine()), Shards: 2}})
-	f := appFixture{testapp.New(t, s.Conn), s.Conn, "sale"}
+	f := appFixture{testapp.New(t, s.Conn), s.Conn, "sale", func(string) {}}
 	f.Apply(labelledSales)
 	f.SampleNothing(s.Node().Router())
 	return f
