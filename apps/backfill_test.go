@@ -79,6 +79,10 @@ func (r *rig) Wait(ctx context.Context, c <-chan struct{}, d time.Duration) bool
 // inBubble runs a parallel test in simulated time, so that waits are free and a slow CPU causes no timeout.
 func inBubble(t *testing.T, test func(*testing.T)) {
 	t.Parallel()
+	inSerialBubble(t, test)
+}
+
+func inSerialBubble(t *testing.T, test func(*testing.T)) {
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(time.Date(2027, 1, 1, 12, 0, 0, 0, time.UTC))) // after the times of the tests' events
 		test(t)

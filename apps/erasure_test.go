@@ -200,8 +200,9 @@ func (r cutRouter) Settle(shard uint64, in *actors.Settle) error {
 
 func TestInterruptedErasureContinuesByItself(t *testing.T) {
 	t.Parallel()
-	for writes, done := 2, false; !done; writes += 3 {
-		runInBubble(t, fmt.Sprint(writes), func(t *testing.T) {
+	for writes, done := 2, false; !done && !t.Failed(); writes += 3 {
+		inSerialBubble(t, func(t *testing.T) {
+			t.Logf("interrupted after %d writes", writes)
 			r := newCookieShop(t)
 			_, err := apps.New(r.Grains.Catalog, cutRouter{r.Grains.Router, new(writes)}, r).Erase.DeleteEntity(t.Context(),
 				&appv1.DeleteEntityRequest{App: "a", Entity: "user", Key: "ada", WithOwners: true})
@@ -487,7 +488,7 @@ func TestErasureRemovesValuesFromOtherPeoplesDecisions(t *testing.T) {
 		r := newLabelRig(t, 2, devices)
 		r.sendApart("sale", deviceSale(1, 1, "cyril", "kiosk"), deviceSale(2, 2, "adelheid", "kiosk"),
 			deviceSale(3, 3, "bob", "kiosk"))
-		const seen = `SELECT card, "device.email", "device.card" FROM a_sale_decisions ORDER BY 1`
+		const seen = `SELECT card, device_email, device_card FROM a_sale_decisions ORDER BY 1`
 		r.wantRows(seen, "('adelheid', 'cyril@mail', 'cyril'), ('bob', 'adelheid@mail', 'adelheid'), ('cyril', NULL, NULL)")
 		r.wantErasure("card/adelheid", false, "1 sale")
 		r.wantGone("adelheid", "sale-2")
@@ -514,10 +515,10 @@ func TestErasureSparesAnEqualTextOfAnotherField(t *testing.T) {
 
 func TestTimeToLiveRedactsNothing(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		r := newLabelRig(t, 1, strings.Replace(devices, "{key: device,", "{key: device, ttl: 1d,", 1))
+		r := newLabelRig(t, 1, strings.NewReplacer("{key: device,", "{key: device, ttl: 1d,", "item", "shop").Replace(devices))
 		r.sendApart("sale", deviceSale(1, 1, "bob", "laptop"))
 		r.sweepAfter(2 * day)
 		r.wantKeys(false, "device/laptop")
-		r.wantRows("SELECT device FROM a_sale", "('laptop')")
+		r.wantRows("SELECT device FROM a_sale WHERE card = 'bob'", "('laptop')")
 	})
 }

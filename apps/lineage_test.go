@@ -327,7 +327,7 @@ func TestErasureAfterAnEarlierReleaseRenamedTheOwner(t *testing.T) {
 		r.wantStored("2", "")
 
 		r.apply(strings.Replace(renamed, "time: at", "time: at\n    owner: customer", 1))
-		r.wantErasure("customer/ada", false, "1 sale") // the shop stores it
+		r.wantErasure("customer/ada", true, "1 sale") // the shop stores it
 		r.wantStored("", "")
 	})
 }

@@ -32,7 +32,7 @@ type town struct {
 func newSerialAppCluster(t *testing.T, nodes int, archive string) appCluster {
 	c := newSerialArchiving(t, nodes)
 	c.urls = slices.Repeat([]string{archive}, nodes)
-	return startAppCluster(c, nil)
+	return startAppCluster(c, func(o *ProcessOptions) { o.Connectors = people.Bank{} })
 }
 
 func newTown(c appCluster) town {

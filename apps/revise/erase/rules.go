@@ -61,7 +61,7 @@ func (s *survey) addRulesOf(event *eventlog.Event, readers []*plan.Reference, ke
 		scrub.EachValue(strings.Clone(event.Json), func(path []string, value gjson.Result) {
 			isUsed := func(used []string) bool { return slices.Equal(used, path[:min(len(used), len(path))]) }
 			if slices.ContainsFunc(r.Paths(), isUsed) {
-				members = append(members, &pb.KeyMember{Path: slices.Clone(path), Value: scrub.Spelling(value)})
+				members = append(members, scrub.NewMember(path, value))
 			}
 		})
 		s.addRule(strings.Clone(event.Type), r, members)

@@ -72,9 +72,10 @@ var Lives = map[string]Life{
 		`order {"id":"WHO-3","visitor":"library","user":"WHO","items":["cap"],"cents":10}`,
 		`refund {"id":"WHO-r3","order":"WHO-3","cents":10}`,
 	}},
-	"checkout": {Entity: "card", Actors: []string{"order/WHO-1"}, Steps: []string{
+	"checkout": {Entity: "card", Actors: []string{"order/WHO-1", "order/WHO-2"}, Steps: []string{
 		`delivery {"item":"tent","units":5}`,
-		`order/WHO-1.checkout {"item":"tent","units":1,"card":"WHO","cents":900000}`, // is declined, so it calls no bank
+		`order/WHO-2.checkout {"item":"tent","units":1,"card":"WHO","cents":900}`,
+		`order/WHO-1.checkout {"item":"tent","units":1,"card":"WHO","cents":900000}`, // is declined
 	}},
 	"wallet": {Actors: []string{"wallet/WHO"}, Steps: []string{
 		`wallet/WHO.deposit {"cents":500}`,

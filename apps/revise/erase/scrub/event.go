@@ -2,6 +2,7 @@ package scrub
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/tidwall/gjson"
 
@@ -36,6 +37,15 @@ func (s *Scrubber) Match(event, json string) (matching []*pb.KeyRule) {
 		}
 	}
 	return matching
+}
+
+// NewMember returns the member of a rule for a value of an event.
+func NewMember(path []string, value gjson.Result) *pb.KeyMember {
+	m := &pb.KeyMember{Path: slices.Clone(path), Value: Spelling(value)}
+	if strings.Contains(value.Raw, `\`) {
+		m.Escaped = value.Raw
+	}
+	return m
 }
 
 func isMember(m *pb.KeyMember, path []string, value gjson.Result) bool {

@@ -25,7 +25,7 @@ func (s *Scrubber) Needles() [][]byte {
 	for _, r := range s.scope.Rules {
 		for _, m := range r.Members {
 			if !m.Kept {
-				texts = append(texts, m.Value)
+				texts, all[m.Escaped] = append(texts, m.Value), true
 			}
 		}
 	}

@@ -322,7 +322,9 @@ type KeyMember struct {
 	// A text without the white space around it, or a number or bool as JSON.
 	Value string `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
 	// It stays, because another key of the event is read from it.
-	Kept          bool `protobuf:"varint,3,opt,name=kept,proto3" json:"kept,omitempty"`
+	Kept bool `protobuf:"varint,3,opt,name=kept,proto3" json:"kept,omitempty"`
+	// The text as an event's JSON has it, if that has escapes.
+	Escaped       string `protobuf:"bytes,4,opt,name=escaped,proto3" json:"escaped,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -376,6 +378,13 @@ func (x *KeyMember) GetKept() bool {
 		return x.Kept
 	}
 	return false
+}
+
+func (x *KeyMember) GetEscaped() string {
+	if x != nil {
+		return x.Escaped
+	}
+	return ""
 }
 
 // Erasures is the state of granary.erasures/all.
@@ -635,11 +644,12 @@ const file_granary_entity_v1_erasure_proto_rawDesc = "" +
 	"\aKeyRule\x12\x14\n" +
 	"\x05event\x18\x01 \x01(\tR\x05event\x126\n" +
 	"\amembers\x18\x02 \x03(\v2\x1c.granary.entity.v1.KeyMemberR\amembers\x12\x14\n" +
-	"\x05whole\x18\x03 \x01(\bR\x05whole\"I\n" +
+	"\x05whole\x18\x03 \x01(\bR\x05whole\"c\n" +
 	"\tKeyMember\x12\x12\n" +
 	"\x04path\x18\x01 \x03(\tR\x04path\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value\x12\x12\n" +
-	"\x04kept\x18\x03 \x01(\bR\x04kept\"E\n" +
+	"\x04kept\x18\x03 \x01(\bR\x04kept\x12\x18\n" +
+	"\aescaped\x18\x04 \x01(\tR\aescaped\"E\n" +
 	"\bErasures\x129\n" +
 	"\berasures\x18\x01 \x03(\v2\x1d.granary.app.v1.ErasureStatusR\berasures\"v\n" +
 	"\rErasureReport\x125\n" +

@@ -320,6 +320,13 @@ func (m *KeyMember) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if len(m.Escaped) > 0 {
+		i -= len(m.Escaped)
+		copy(dAtA[i:], m.Escaped)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.Escaped)))
+		i--
+		dAtA[i] = 0x22
+	}
 	if m.Kept {
 		i--
 		dAtA[i] = 1
@@ -673,6 +680,10 @@ func (m *KeyMember) SizeVT() (n int) {
 	}
 	if m.Kept {
 		n += 2
+	}
+	l = len(m.Escaped)
+	if l > 0 {
+		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -1086,6 +1097,10 @@ func (m *KeyMember) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			v = int(varint)
 			m.Kept = bool(v != 0)
+		case 4:
+			if m.Escaped, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Escaped"); err != nil {
+				return err
+			}
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
