@@ -323,7 +323,8 @@ func first(r *Result, b *Batch, d duplicate, directory *entry.Directory) error {
 			continue
 		}
 		sameBody := rec.Fingerprint() != 0 || bytes.Equal(rec.Payload, e.Payload) // the fingerprints were compared
-		same := slices.Contains(e.Type.Names(), rec.Event) && string(rec.Key) == e.Key && sameBody
+		sameEvent := slices.Contains(e.Type.Names(), rec.Event) && sameBody
+		same := string(rec.Key) == e.Key && (sameEvent || rec.Has(entry.ExtensionRedacted)) // it may have been replaced
 		if !same && r.Outcome != Conflict {
 			*r = Result{Outcome: Conflict, Deduplicated: true,
 				Reason: fmt.Sprintf("the event was already published to %s/%s with a different body", rec.Kind,

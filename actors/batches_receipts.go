@@ -45,7 +45,7 @@ func (bs *batches) firstFromReceipt(b *Batch, d duplicate, cache *receipts) erro
 	}
 	c := cache.all[i]
 	same := func(name string) bool { return persistence.EventCheck([]byte(e.Key), name, e.Payload) == c.Check }
-	if !d.found && !slices.ContainsFunc(e.Type.Names(), same) {
+	if !d.found && c.Check != 0 && !slices.ContainsFunc(e.Type.Names(), same) {
 		*r = Result{Outcome: Conflict, Deduplicated: true,
 			Reason: fmt.Sprintf("sequence %d was already published with a different grain or body", e.Sequence)}
 		return nil

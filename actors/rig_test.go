@@ -42,6 +42,8 @@ func cart(factor uint64) grains.Kind[*probev1.Reply] {
 			t.Delete()
 			t.Send("cart/witness", command("add 1"))
 			t.Reply(command("bye"))
+		case "echo":
+			t.Reply(command(arg))
 		case "forget":
 			t.ForgetID("", arg)
 		case "defer":

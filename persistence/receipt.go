@@ -18,7 +18,7 @@ type Receipt struct {
 	Type    entry.Type
 	// Detailed is set if the turn may have had a reason, a reply or a deferral. See [Receipts.Outcome].
 	Detailed bool
-	// Sequence and Check, an [EventCheck], are set for a producer's event.
+	// Sequence and Check, an [EventCheck], are set for a producer's event. A redacted one has the Check 0.
 	Sequence uint64
 	Check    uint32
 }
@@ -69,7 +69,9 @@ func (s *floorStep) addReceipt(index uint64, r *entry.Record) (bool, error) {
 		flags |= 1
 	}
 	v := appendUvs(s.receipts[string(s.buf)], uint64(r.Ordinal), r.Seq, flags, r.Sequence)
-	if r.Sequence != 0 {
+	if r.Sequence != 0 && r.Has(entry.ExtensionRedacted) {
+		v = appendUvs(v, 0)
+	} else if r.Sequence != 0 {
 		v = appendUvs(v, uint64(EventCheck(r.Key, r.Event, r.Payload)))
 	}
 	s.receipts[string(s.buf)] = v

@@ -193,7 +193,10 @@ func TestRoundTrip(t *testing.T) {
 			want = append(want, rec)
 			if rec.Has(entry.ExtensionHead) || rec.Has(entry.ExtensionCovered) || rec.Has(entry.ExtensionSpill) ||
 				rec.Has(entry.ExtensionFingerprint) || rec.Has(entry.ExtensionForget) {
-				h.Feature = 4
+				h.Feature = max(h.Feature, 4)
+			}
+			if rec.Has(entry.ExtensionRedacted) {
+				h.Feature = 5
 			}
 			if got := b.Append(&rec); got != rec.Ordinal {
 				t.Fatalf("ordinal %d, want %d", got, rec.Ordinal)
@@ -361,11 +364,11 @@ func TestRefusals(t *testing.T) {
 		want string
 	}{
 		{"entry format", head(2, 0, 0, 0, 1).uv(0, 0).sum(), "format 2"},
-		{"feature level", head(1, 0, 0, 0, 5).uv(0, 0).sum(), "feature level 5"},
+		{"feature level", head(1, 0, 0, 0, 6).uv(0, 0).sum(), "feature level 6"},
 		{"codec", head(1, 9, 0, 0, 1).uv(0, 0).sum(), "codec 9"},
 		{"dictionary", head(1, 0, 9, 0, 1).uv(0, 0).sum(), "dictionary 9"},
 		{"key id", head(1, 0, 0, 9, 1).uv(0, 0).sum(), "key 9"},
-		{"record type", entryOf(raw{19, 0}), "record type 19"},
+		{"record type", entryOf(raw{20, 0}), "record type 20"},
 		{"record type 255", entryOf(raw{255, 0}), "record type 255"},
 		{"record field", entryOf(raw{input}.uv(bit(28)).b(1)), "fields 0x10000000"},
 		{"record field beyond 32", entryOf(raw{input}.uv(bit(2) | bit(63)).uv(1)), "fields 0x8000000000000000"},

@@ -50,7 +50,7 @@ func FuzzFrame(f *testing.F) {
 func again(t *testing.T, h entry.Header, records []entry.Record) {
 	data := write(h, records)
 	h2, records2, err := readAll(data)
-	h.Feature = entry.FeatureLevel
+	h.Feature = h2.Feature // it follows from the records
 	if err != nil || h2 != h {
 		t.Fatalf("written again: %v\n got %+v\nwant %+v", err, h2, h)
 	}
@@ -104,7 +104,7 @@ func FuzzEntry(f *testing.F) {
 
 // FuzzRecord reads any bytes as the one record of an entry.
 func FuzzRecord(f *testing.F) {
-	for _, records := range [][]entry.Record{fullRecords(), usualRecords()} {
+	for _, records := range [][]entry.Record{fullRecords(), usualRecords(), redactionRecords()} {
 		for _, rec := range records {
 			var b entry.Builder
 			b.Reset(rec.Time)
@@ -130,5 +130,24 @@ func FuzzRecord(f *testing.F) {
 			t.Fatalf("%d records", len(records))
 		}
 		again(t, h, records)
+	})
+}
+
+// FuzzRedaction reads any bytes as the payload of a redaction.
+func FuzzRedaction(f *testing.F) {
+	f.Add(redactionRecords()[0].Payload)
+	f.Add([]byte{1, 0})
+	f.Fuzz(func(t *testing.T, payload []byte) {
+		records, err := entry.ReadPlaced(payload)
+		if err != nil {
+			if !known(err) {
+				t.Fatal(err)
+			}
+			return
+		}
+		again, err := entry.ReadPlaced(entry.AppendPlaced(nil, records))
+		if err != nil || !reflect.DeepEqual(again, records) {
+			t.Fatalf("written again it reads otherwise: %v\n got %+v\nwant %+v", err, again, records)
+		}
 	})
 }

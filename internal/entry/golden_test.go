@@ -110,6 +110,29 @@ func splitRecords() []entry.Record {
 	return []entry.Record{{Type: entry.Split, Time: 1_700_000_000_000_000, Payload: division.Append(nil)}}
 }
 
+// replacements replace a turn, which loses a send and its sender's key, and a snapshot.
+func replacements() []entry.Placed {
+	all := []entry.Placed{{Index: 300, Record: usualRecords()[0]}, {Index: 300, Record: usualRecords()[3]}}
+	all[0].ID, all[0].Effects[0] = []byte("[erased]"), entry.DroppedEffect()
+	all[0].Sender = entry.Sender{Shard: 2, Kind: "account"}
+	for i := range all {
+		all[i].MarkRedacted()
+	}
+	return all
+}
+
+// redactionRecords are the entry of a redaction.
+func redactionRecords() []entry.Record {
+	const now = 1_700_000_000_000_000
+	key := []byte("42")
+	return []entry.Record{
+		{Type: entry.Redaction, Kind: "account", Key: key, Time: now, Payload: entry.AppendPlaced(nil, replacements())},
+		{Type: entry.Replacement, Ordinal: 1, Kind: "account", Key: key, Seq: 11, Back: 3, Time: now, Logic: 2},
+		{Type: entry.Snapshot, Ordinal: 2, Kind: "account", Key: key, Seq: 11, Back: 3, Time: now, Logic: 2,
+			Payload: []byte{8, 1}, Snapshot: entry.SnapshotMeta{Chunk: 1, Chunks: 1, Digest: 0x1817161514131211}},
+	}
+}
+
 // A golden is bytes that were released once, and what they mean.
 type golden struct {
 	file string
@@ -134,6 +157,8 @@ func goldens() []golden {
 		{file: "split", shard: 5, index: 302, term: 9, header: entry.Header{Feature: 1, Lineage: 5, Term: 9, Index: 302, Previous: 301,
 			TimeBase: 1_700_000_000_000_000}, records: splitRecords()},
 		{file: "locked", shard: 5, index: 300, term: 9, header: locked, refused: "codec 1, dictionary 2, key 3"},
+		{file: "redaction", shard: 5, index: 303, term: 9, records: redactionRecords(),
+			header: entry.Header{Feature: 5, Lineage: 5, Term: 9, Index: 303, Previous: 302, TimeBase: 1_700_000_000_000_000}},
 	}
 }
 

@@ -131,7 +131,7 @@ func (e *testEntry) data() []byte {
 	}
 	switch {
 	case e.recordTypeToCome:
-		records[0][0] = 19
+		records[0][0] = 20
 	case e.oddExtension:
 		records[0] = append(uvs([]byte{1}, 1<<27, 1, 7), str(nil, "x")...)
 	case e.unknownRecordBits:

@@ -182,7 +182,10 @@ func TestReadersAgree(t *testing.T) {
 			rec.Ordinal = uint32(i)
 			if rec.Has(headExtension) || rec.Has(coveredExtension) || rec.Has(spillExtension) ||
 				rec.Has(fingerprintExtension) || rec.Has(forgetExtension) {
-				h.Feature = 4
+				h.Feature = max(h.Feature, 4)
+			}
+			if rec.Has(redactedExtension) {
+				h.Feature = 5
 			}
 			want = append(want, rec)
 		}
