@@ -6,12 +6,15 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/grains/app/kinds"
+	"github.com/granary-dev/granary/grains/catalog"
 	"github.com/granary-dev/granary/node/backup"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
-func TestRestoreListsAnErasedGrainThatASendRecreates(t *testing.T) {
+func TestRestoreDeletesAnErasedGrainThatASendRecreates(t *testing.T) {
 	t.Parallel()
 	get := func(b bank, grain string) *granaryv1.GetResponse {
 		res, err := granaryv1.NewGrainServiceClient(b.conn).Get(t.Context(),
@@ -19,7 +22,15 @@ func TestRestoreListsAnErasedGrainThatASendRecreates(t *testing.T) {
 		b.must(err)
 		return res
 	}
-	b, r := standaloneBank(t, t.TempDir(), ArchiveOptions{}), newRepository(t)
+	start := func(dir string) bank {
+		all, err := grains.NewCatalog(slices.Concat(catalog.Builtin().Kinds(), kinds.All())...)
+		c := newThree(t, 1, 2)
+		c.must(err)
+		c.dirs[0], c.change = dir, func(_ int, o *ProcessOptions) { o.Cluster, o.Catalog = ClusterOptions{}, all }
+		c.start(0)
+		return c.bank()
+	}
+	b, r := start(t.TempDir()), newRepository(t)
 	b.transfer(0, bankRound)
 	b.audit(0)
 	b.backUp(r)
@@ -36,13 +47,11 @@ func TestRestoreListsAnErasedGrainThatASendRecreates(t *testing.T) {
 
 	result, err := r.Restore(t.Context(), backup.RestoreOptions{At: at, Dir: t.TempDir()})
 	b.must(err)
-	restored := standaloneBank(t, result.Dir, ArchiveOptions{})
+	restored := start(result.Dir)
 	restored.stillTransfers() // these arrive after the restored sends
 	var state probev1.Probe
 	b.must(proto.Unmarshal(get(restored, erased.Grain).GetState().GetValue(), &state))
-	recreated := len(state.Received) > bankAccounts
-	if slices.Contains(result.Erasures, erased) != recreated || slices.Contains(result.StillErased, erased) == recreated {
-		t.Errorf("recreated: %v, but the restore lists %v as undone and %v as still erased", recreated, result.Erasures,
-			result.StillErased)
+	if !slices.Contains(result.Erasures, erased) || len(state.Received) > bankAccounts {
+		t.Errorf("the restore lists %v, and the grain has received %d sends", result.Erasures, len(state.Received))
 	}
 }

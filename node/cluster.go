@@ -18,6 +18,7 @@ import (
 	"github.com/granary-dev/granary/internal/clusterversion"
 	"github.com/granary-dev/granary/internal/retry"
 	"github.com/granary-dev/granary/internal/tasks"
+	"github.com/granary-dev/granary/persistence/datadir"
 )
 
 // See [controller.Config]. Tests shorten these.
@@ -41,6 +42,7 @@ type peerService struct {
 	*peer.Endpoint
 	*controller.Controller
 	*admin.Cluster
+	dir datadir.Dir
 }
 
 func (n *Node) startMember(ctx context.Context, boot bootstrap.Config, peers peer.Config) error {
@@ -63,7 +65,8 @@ func (n *Node) startMember(ctx context.Context, boot bootstrap.Config, peers pee
 		e.Changed.Notify()
 	}
 
-	if err := network.Open(ctx, c.endpoint, peerService{c.boot, c.endpoint, c.control, operator}); err != nil {
+	service := peerService{c.boot, c.endpoint, c.control, operator, n.dataDir()}
+	if err := network.Open(ctx, c.endpoint, service); err != nil {
 		return err
 	}
 	if err := c.boot.Enter(ctx); err != nil {

@@ -92,6 +92,9 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 		n = newNode(o, store, local)
 		err = n.startMember(ctx, boot, *peers)
 	}
+	if err == nil {
+		err = n.repeatErasures(ctx)
+	}
 	if err != nil {
 		_ = n.Close() // the first error is the one that matters
 		return nil, err

@@ -1,11 +1,8 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"time"
-
-	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/granary-dev/granary/apps"
 	"github.com/granary-dev/granary/cluster/routing/shardcall"
@@ -15,7 +12,7 @@ import (
 
 // rebuildApps follows granary recover, after which the shards may disagree on the latest events.
 func (n *Node) rebuildApps(ctx context.Context) {
-	dir := datadir.Dir{FS: cmp.Or(n.opts.FS, vfs.Default), Path: n.opts.DataDir}
+	dir := n.dataDir()
 	marker, err := dir.FS.Stat(dir.Join(string(datadir.Recovered)))
 	if err != nil {
 		return

@@ -30,8 +30,7 @@ func backupCommand(a *cli.App) *cobra.Command {
 		Long: `A backup location is a path, file:///PATH or s3://BUCKET/PREFIX. These commands open it themselves, with the
 AWS_ variables of their own environment; nodes need no access to it.`,
 		Example: "  granary backup create /backups/prod\n  granary backup ls /backups/prod",
-	}, backupCreateCommand(a), backupListCommand(a), backupVerifyCommand(a), backupPruneCommand(a), restoreCommand(a),
-		repeatErasuresCommand(a))
+	}, backupCreateCommand(a), backupListCommand(a), backupVerifyCommand(a), backupPruneCommand(a), restoreCommand(a))
 }
 
 // inRepository runs an operation on a backup location and shows its progress.

@@ -21,13 +21,15 @@ func restoreCommand(a *cli.App) *cobra.Command {
 cluster, which empty nodes can join. Every send between grains takes effect exactly once. The new cluster needs
 neither the backup nor the old cluster's archive. If the command is interrupted, run it again.
 
-Keys and certificates that a later backup in URL shows as revoked stay revoked. Later deletions are undone and listed
-in DIR/erasures.jsonl, for "granary backup repeat-erasures".
+Keys and certificates that a later backup in URL shows as revoked stay revoked. Keys and grains that it shows as
+deleted are listed, and the node deletes them again before it serves. To undo a mistaken deletion, pass its name from
+that list to --keep. Removed apps return.
 
-JSON output: dir, backup, shards, lastRecord, lostSegments, revokedKeys, revokedCertificates, erasures (grain or app),
-erasuresFile, skippedErased, stillErased, unchecked.`,
+JSON output: dir, backup, shards, lastRecord, lostSegments, revokedKeys, revokedCertificates, erasures and kept (grain,
+withOwners), returnedApps, skippedErased, stillErased, unchecked.`,
 		Example: `  granary restore s3://backups/prod --data-dir ./data
-  granary restore s3://backups/prod --data-dir ./data --at 2026-03-01T12:00:00Z`,
+  granary restore s3://backups/prod --data-dir ./data --at 2026-03-01T12:00:00Z
+  granary restore s3://backups/prod --data-dir ./data --at 2h --keep granary.entity/shop/card/ada`,
 		Args: cli.NamedArgs("URL"),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if o.Dir == "" {
@@ -62,6 +64,8 @@ erasuresFile, skippedErased, stillErased, unchecked.`,
 	cmd.Flags().StringVar(&o.Backup, "backup", "", "`id` of the backup; default: the newest, or the first after --at")
 	cmd.Flags().StringVar(&at, "at", "", "restore the records up to this journal `time` (UTC), or an age such as 2h")
 	cmd.Flags().StringVar(&shared, "archive", "", "put segments in the shared archive at this `URL` instead of DIR")
+	cmd.Flags().StringArrayVar(&o.Keep, "keep", nil,
+		"do not repeat the later deletion of this `KIND/KEY`; a final * matches any rest; repeatable")
 	_ = cmd.MarkFlagDirname("data-dir")
 	return cmd
 }
@@ -89,10 +93,17 @@ func showRestored(a *cli.App, r *backup.Restored) error {
 		text += fmt.Sprintf("kept the later revocation of %s%s\n", cli.Plural(n, "certificate"),
 			listText(r.RevokedCertificates))
 	}
+	if n := len(r.ReturnedApps); n > 0 {
+		text += fmt.Sprintf("undid the removal of %s%s\n", cli.Plural(n, "app"), listText(r.ReturnedApps))
+	}
+	if n := len(r.Kept); n > 0 {
+		text += fmt.Sprintf("undid %s%s\n", cli.Plural(n, "later deletion"), listText(r.Kept))
+	}
 	next := "start a node on " + cli.Plain(r.Dir)
 	if n := len(r.Erasures); n > 0 {
-		text += fmt.Sprintf("undid %s%s\n", cli.Plural(n, "later deletion"), listText(r.Erasures))
-		next += "; then, to delete them again: granary backup repeat-erasures " + cli.Plain(r.ErasuresFile)
+		text += fmt.Sprintf("the node will repeat %s before it serves%s\n", cli.Plural(n, "later deletion"),
+			listText(r.Erasures))
+		next += "; if a deletion was a mistake, restore again with --keep and its name"
 	}
 	return a.Result(r, text+"next: "+next)
 }

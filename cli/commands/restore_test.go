@@ -2,7 +2,6 @@ package commands
 
 import (
 	"io"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -25,7 +24,7 @@ func TestRestoreRefusesEmptySelectors(t *testing.T) {
 	}
 }
 
-func TestRestoreRepeatsErasuresOnRequest(t *testing.T) {
+func TestRestoreRepeatsErasures(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	backups, data := filepath.Join(dir, "backups"), filepath.Join(dir, "data")
@@ -50,23 +49,19 @@ entities: {card: {key: card, features: {spent: {sum: pay.cents}}}}`)
 	first := strings.Fields(run(ExitDone, "created backup", "backup", "create", backups))[2]
 	run(ExitDone, "", "app", "delete", "shop", "card", "ada", "--yes")
 	run(ExitDone, "created backup", "backup", "create", backups)
-	run(ExitDone, "undid 1 later deletion:\n  granary.entity/shop/card/ada\n",
-		"restore", backups, "--data-dir", data, "--backup", strings.TrimSuffix(first, ":"))
-
-	server = testnode.Serve(t, node.ProcessOptions{Options: node.Options{Catalog: testapp.Catalog(), DataDir: data}})
-	file := filepath.Join(data, "erasures.jsonl")
-	run(ExitUsage, "add --yes", "backup", "repeat-erasures", file)
-	run(ExitDone, "731", "app", "get", "shop", "card", "ada")
-	for range 2 {
-		run(ExitDone, "repeated 1 deletion", "backup", "repeat-erasures", file, "--yes")
+	restore := []string{"restore", backups, "--backup", strings.TrimSuffix(first, ":"), "--data-dir"}
+	serve := func() {
+		server = testnode.Serve(t, node.ProcessOptions{Options: node.Options{Catalog: testapp.Catalog(), DataDir: data}})
 	}
+	const ada = "granary.entity/shop/card/ada"
+	run(ExitDone, "repeat 1 later deletion before it serves:\n  "+ada+"\n", append(restore, data)...)
+	serve()
 	if got := run(ExitDone, "", "app", "get", "shop", "card", "ada"); strings.Contains(got, "731") {
 		t.Errorf("the card is still there: %s", got)
 	}
-	err := os.WriteFile(file, []byte(`{"app":"shop"}`+"\n"+`{"app":"gone"}`), 0o600)
-	if err != nil {
-		t.Fatal(err)
-	}
-	run(ExitDone, "repeated 2 deletions", "backup", "repeat-erasures", file, "--yes")
-	run(ExitFailed, "", "app", "get", "shop", "card", "ada")
+	data = filepath.Join(dir, "kept")
+	run(ExitFailed, "no later backup has a deletion", append(restore, data, "--keep", ada+"m")...)
+	run(ExitDone, "undid 1 later deletion:\n  "+ada+"\n", append(restore, data, "--keep", ada)...)
+	serve()
+	run(ExitDone, "731", "app", "get", "shop", "card", "ada")
 }

@@ -29,9 +29,14 @@ func TestRestoreKeepsActorsErased(t *testing.T) {
 	wantText(t, "erasures", c.restore(backup.RestoreOptions{Backup: first.ID}).Erasures,
 		"[granary.actor/bank/box/deleted granary.actor/bank/box/erased]")
 	result := c.restore(backup.RestoreOptions{At: at})
-	wantText(t, "still erased", result.StillErased, "[granary.actor/bank/box/erased]")
-	wantText(t, "erasures", result.Erasures, "[granary.actor/bank/box/deleted]")
 	restored := c.open(result, c.now())
+	wantText(t, "states", testapp.Query(t, restored.Conn, "SELECT * FROM bank_box ORDER BY key"), "[closed 1 kept 2]")
+	restored.stopAndVerify()
+
+	result = c.restore(backup.RestoreOptions{At: at, Keep: []string{"granary.actor/bank/box/*"}})
+	wantText(t, "still erased", result.StillErased, "[granary.actor/bank/box/erased]")
+	wantText(t, "erasures", result.Erasures, "[]")
+	restored = c.open(result, c.now())
 	wantText(t, "states", testapp.Query(t, restored.Conn, "SELECT * FROM bank_box ORDER BY key"),
 		"[closed 1 deleted 1 kept 2]")
 	restored.stopAndVerify()

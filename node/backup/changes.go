@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
@@ -48,8 +49,6 @@ type send struct {
 type changes struct {
 	// fates has the restored grains that were created again or have a pending erasure.
 	fates map[grains.Ref]fate
-	// markers are the grains that record a user's request to delete an entity or an actor.
-	markers map[grains.Ref]bool
 	// removedApps has the journal time of each restored app's first removal.
 	removedApps      map[string]int64
 	removedMessaging bool
@@ -62,7 +61,7 @@ type changes struct {
 }
 
 func (w *restoration) readChanges(ctx context.Context, later *restoration) (*changes, error) {
-	c := &changes{fates: map[grains.Ref]fate{}, markers: map[grains.Ref]bool{}, removedApps: map[string]int64{},
+	c := &changes{fates: map[grains.Ref]fate{}, removedApps: map[string]int64{},
 		inFlight: map[send]bool{}}
 	pending := map[grains.Ref]bool{}
 	for _, x := range later.shards {
@@ -74,9 +73,9 @@ func (w *restoration) readChanges(ctx context.Context, later *restoration) (*cha
 			pending[grains.Ref{Kind: e.Kind, Key: e.Key}] = true
 		}
 	}
-	w.begin("finding later deletions", len(later.shards))
+	w.begin("finding erased grains", len(later.shards))
 	for _, s := range later.target.Shards {
-		err := w.afterCut(ctx, later.target, s, func(rec *entry.Record, rewritten bool) error {
+		err := w.recordsFrom(ctx, later.target, s, w.cutOf(s), func(_ uint64, rec *entry.Record, rewritten bool) error {
 			if rewritten {
 				c.lastHole = max(c.lastHole, rec.Time)
 			}
@@ -92,12 +91,18 @@ func (w *restoration) readChanges(ctx context.Context, later *restoration) (*cha
 	return c, nil
 }
 
-// afterCut calls fn with the records of a later backup's shard that are not restored.
-func (w *restoration) afterCut(ctx context.Context, m *Manifest, s *Shard, fn func(*entry.Record, bool) error) error {
-	from := entry.Position{Index: s.SplitIndex + 1}
+// cutOf returns the position of a later shard's first record that is not restored.
+func (w *restoration) cutOf(s *Shard) entry.Position {
 	if s.ID <= uint64(len(w.ends)) {
-		from = w.ends[s.ID-1]
+		return w.ends[s.ID-1]
 	}
+	return entry.Position{Index: s.SplitIndex + 1}
+}
+
+// recordsFrom calls fn with the records of a later backup's shard from a position on.
+func (w *restoration) recordsFrom(ctx context.Context, m *Manifest, s *Shard, from entry.Position,
+	fn func(index uint64, rec *entry.Record, rewritten bool) error,
+) error {
 	chain := m.chain(s.ID, journal.AnyData)
 	return w.scan(ctx, s, from.Index-1, func(e segment.Entry) error {
 		r, err := chain.Open(e.Index, e.Term, raftpb.EntryType(e.Type), e.Data)
@@ -106,7 +111,7 @@ func (w *restoration) afterCut(ctx context.Context, m *Manifest, s *Shard, fn fu
 		}
 		for rec, err := range journal.Records(r) {
 			if err == nil && (e.Index > from.Index || rec.Ordinal >= from.Ordinal) {
-				err = fn(rec, e.Rewritten)
+				err = fn(e.Index, rec, e.Rewritten)
 			}
 			if err != nil {
 				return err
@@ -114,6 +119,29 @@ func (w *restoration) afterCut(ctx context.Context, m *Manifest, s *Shard, fn fu
 		}
 		return nil
 	})
+}
+
+// retained is recordsFrom without the history that is gone. fn may end it with errStop.
+func (w *restoration) retained(ctx context.Context, m *Manifest, s *Shard, from entry.Position,
+	fn func(index uint64, rec *entry.Record, rewritten bool) error,
+) error {
+	for {
+		err := w.recordsFrom(ctx, m, s, from, func(index uint64, rec *entry.Record, rewritten bool) error {
+			from = entry.Position{Index: index + 1}
+			return fn(index, rec, rewritten)
+		})
+		next := slices.IndexFunc(s.Segments, func(seg Segment) bool { return seg.First > from.Index })
+		switch {
+		case err == nil || errors.Is(err, errStop):
+			return nil
+		case errors.Is(err, errHistoryGone) && next >= 0:
+			from = entry.Position{Index: s.Segments[next].First}
+		case errors.Is(err, errHistoryGone) && from.Index <= s.truncated():
+			from = entry.Position{Index: s.truncated() + 1}
+		default:
+			return fmt.Errorf("shard %d: %w", s.ID, err)
+		}
+	}
 }
 
 func (c *changes) add(w *restoration, rec *entry.Record, pending map[grains.Ref]bool) error {
@@ -128,9 +156,6 @@ func (c *changes) add(w *restoration, rec *entry.Record, pending map[grains.Ref]
 	removesApp := rec.Type == entry.Input && rec.Kind == app.RegistryKind && rec.Event == removeAppType
 	if rec.Type == entry.Input {
 		c.removedMessaging = c.removedMessaging || messagingRemovals[rec.Event]
-	}
-	if rec.Type == entry.Input && rec.Kind == app.DeletionsKind {
-		c.markers[g] = true
 	}
 	if rec.Seq != 1 && !pending[g] && !removesApp {
 		return nil

@@ -125,14 +125,11 @@ func TestRestoreLearningAppToRandomMoments(t *testing.T) {
 		m := moments[hour]
 		result := c.restore(backup.RestoreOptions{At: m.at})
 		restored := c.open(result, m.at)
-		// The erased card returns only if the replay has met none of its records.
-		returns := slices.Contains(result.Erasures, backup.Erasure{Grain: "granary.entity/shop/card/" + erasedCard})
-		returns = returns && !result.SkippedErased
 		want, decisions := map[string]int64{}, 0
 		for _, p := range slices.DeleteFunc(slices.Clone(ledger), func(p payment) bool { return p.at.After(m.at) }) {
 			decisions++
 			want[p.shop] += p.cents
-			if p.card != erasedCard || p.at.After(erasedAt) || returns {
+			if p.card != erasedCard || p.at.After(erasedAt) {
 				want[p.card] += p.cents
 			}
 		}

@@ -9,6 +9,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/granary-dev/granary/apps/revise/erase"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/app"
 	"github.com/granary-dev/granary/internal/entry"
@@ -32,7 +33,14 @@ func (w *restoration) completeErasures(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	err = w.repeatRedactions(ctx)
+	if err != nil {
+		return err
+	}
 	needed, err := w.neededParts(ctx, l)
+	if err == nil {
+		err = w.addUnfinished(needed)
+	}
 	if err != nil {
 		return err
 	}
@@ -45,8 +53,8 @@ func (w *restoration) completeErasures(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if f == erased && l.requested(g) { // the delivery to a surviving grain may have expired
-			w.result.Erasures = append(w.result.Erasures, Erasure{Grain: g.String()})
+		if f == erased && w.requested(g) { // the delivery to a surviving grain may have expired
+			w.deletions.of(erase.Marker(g)).grain = g
 		}
 	}
 	for _, x := range w.shards {
@@ -224,11 +232,11 @@ func (w *restoration) deleteErased(x persistence.Rebuild, l *laterState, candida
 		if err != nil {
 			return err
 		}
-		if f != erased {
+		if f != erased || w.spares(g) {
 			continue
 		}
 		gone = append(gone, g)
-		if l.requested(g) && !w.redelivered[g] {
+		if w.requested(g) && !w.redelivered[g] {
 			w.result.StillErased = append(w.result.StillErased, Erasure{Grain: g.String()})
 		}
 	}

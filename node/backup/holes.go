@@ -38,6 +38,8 @@ func (w *restoration) bridgeHoles(ctx context.Context, x persistence.Rebuild, da
 		}
 		if rec.Type == entry.CompactionMark {
 			rec.Reason = erasedReason
+		} else if rec.Type == entry.Replacement {
+			w.replaced[grainOf(rec)] = true
 		}
 		last = max(last, rec.Time)
 		b.Append(rec)

@@ -21,12 +21,17 @@ var (
 	errStop = errors.New("stop")
 )
 
+// truncated returns the last index that only the segments have.
+func (s *Shard) truncated() uint64 {
+	if len(s.Log) > 0 {
+		return s.Log[0].First - 1
+	}
+	return s.Checkpoint.Index
+}
+
 // scan calls fn with a shard's stored entries after an index. Entries without effect may be left out.
 func (r *Repository) scan(ctx context.Context, s *Shard, after uint64, fn func(segment.Entry) error) error {
-	truncated := s.Checkpoint.Index
-	if len(s.Log) > 0 {
-		truncated = s.Log[0].First - 1
-	}
+	truncated := s.truncated()
 	for _, seg := range s.Segments {
 		if after >= min(seg.Last, truncated) || seg.First > after+1 {
 			continue

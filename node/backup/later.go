@@ -11,29 +11,25 @@ import (
 
 	"github.com/granary-dev/granary/internal/clusterversion"
 	"github.com/granary-dev/granary/internal/entry"
+	"github.com/granary-dev/granary/persistence/datadir"
+	"github.com/granary-dev/granary/persistence/private"
 	authv1 "github.com/granary-dev/granary/proto/granary/auth/v1"
 )
 
 // laterDir holds the states of later backups while a restore runs.
 const laterDir = "tmp-later"
 
-var errOtherTimeline = errors.New("it is of another timeline, so its revocations are kept but its deletions are not " +
-	"listed; to list them, restore the last backup that both timelines share into another directory")
-
 // laterState is the state at the end of a backup that is newer than the restored moment.
 type laterState struct {
 	*restoration
-	// changes is nil unless the backup continues the restored timeline. Otherwise only the credentials are loaded.
+	// changes is nil if only the shard with the credentials is loaded.
 	*changes
 }
 
 // openLater loads a backup without its segments, once.
-func (w *restoration) openLater(ctx context.Context, m *Manifest, sameTimeline bool) (*laterState, error) {
+func (w *restoration) openLater(ctx context.Context, m *Manifest, allShards bool) (*laterState, error) {
 	if l := w.later[m]; l != nil {
 		return l, nil
-	}
-	if m.Version > clusterversion.Latest {
-		return nil, errors.New("it was written by a later version of Granary")
 	}
 	ends := make(cut, len(m.Shards))
 	for i, s := range m.Shards {
@@ -44,13 +40,13 @@ func (w *restoration) openLater(ctx context.Context, m *Manifest, sameTimeline b
 	if err != nil {
 		return nil, err
 	}
-	if !sameTimeline {
+	if !allShards {
 		home := state.table.Shard("", credentialsGrain.Kind, credentialsGrain.Key)
 		ends = ends[home-1 : home]
 	}
 	l := &laterState{restoration: state}
 	err = state.rebuild(ctx, ends)
-	if err == nil && sameTimeline {
+	if err == nil && allShards {
 		l.changes, err = w.readChanges(ctx, state)
 	}
 	if err != nil {
@@ -68,10 +64,10 @@ func (w *restoration) closeLater() (err error) {
 	return errors.Join(err, os.RemoveAll(filepath.Join(w.result.Dir, laterDir)))
 }
 
-// compareWithLater keeps the revocations and lists the deletions that followed the restored moment. It reads the
-// newest readable backup of each cluster. A corrupt one must not prevent the restore, as it may be the reason for it.
-func (w *restoration) compareWithLater(ctx context.Context) error {
-	backups, damaged, err := w.List(ctx)
+// followLater repeats the revocations and deletions that followed the restored moment. A corrupt backup must not
+// prevent the restore, as it may be the reason for it.
+func (w *restoration) followLater(ctx context.Context) error {
+	later, damaged, err := w.List(ctx)
 	if err != nil {
 		return err
 	}
@@ -80,58 +76,79 @@ func (w *restoration) compareWithLater(ctx context.Context) error {
 			w.noteUnchecked(d.Backups[0], d)
 		}
 	}
-	backups = slices.DeleteFunc(backups, func(m *Manifest) bool { return m.ID <= w.target.ID })
+	later = slices.DeleteFunc(later, func(m *Manifest) bool { return m.ID <= w.target.ID })
 	if w.base != w.target {
-		backups = slices.Insert(backups, 0, w.target)
+		later = slices.Insert(later, 0, w.target)
 	}
+	err = w.findDeletions(ctx, later)
+	if err == nil {
+		err = w.nameDeletions(ctx)
+	}
+	if err == nil {
+		w.exempt()
+		err = w.completeErasures(ctx)
+	}
+	if err == nil {
+		err = w.compareWithLater(ctx, later)
+	}
+	if err != nil {
+		return err
+	}
+	hasJobs, err := w.repeatDeletions(ctx)
+	if err != nil || !hasJobs {
+		return err
+	}
+	return datadir.Dir{FS: private.FS, Path: w.result.Dir}.Mark(datadir.Erasing)
+}
+
+// compareWithLater takes what only a state shows from the newest readable backup of each cluster.
+func (w *restoration) compareWithLater(ctx context.Context, later []*Manifest) error {
+	isOld := w.target.Version < redactionVersion
 	clusters, listed := map[string]bool{}, map[string]bool{}
-	for _, m := range slices.Backward(backups) {
-		if clusters[m.ClusterID] && (listed[m.ClusterID] || m != w.target) {
+	for _, m := range slices.Backward(later) {
+		if clusters[m.ClusterID] && (!isOld || listed[m.ClusterID] || m != w.target) {
 			continue
 		}
-		l, credentials, err := w.readLater(ctx, m)
+		var l *laterState
+		var credentials *authv1.Registry
+		sameTimeline, err := w.isContinuedBy(ctx, m)
+		if err == nil {
+			l, err = w.openLater(ctx, m, sameTimeline && isOld)
+		}
+		if err == nil {
+			credentials, err = l.credentials()
+		}
 		if ctx.Err() != nil {
 			return ctx.Err()
-		}
-		if err != nil {
+		} else if err != nil {
 			w.noteUnchecked(m.ID, err)
 			continue
 		}
-		clusters[m.ClusterID] = true
-		err = w.keepRevocations(credentials, l.changes != nil)
-		if err != nil {
-			return err
+		clusters[m.ClusterID], listed[m.ClusterID] = true, sameTimeline
+		err = w.keepRevocations(credentials, sameTimeline)
+		if err == nil && isOld && sameTimeline {
+			err = w.addUnmarked(ctx, l)
 		}
-		if l.changes == nil {
-			w.noteUnchecked(m.ID, errOtherTimeline)
-			continue
-		}
-		listed[m.ClusterID] = true
-		err = w.listErasures(ctx, l)
 		if err != nil {
 			return err
 		}
 	}
-	return w.writeErasures(ctx)
+	return nil
 }
 
-func (w *restoration) readLater(ctx context.Context, m *Manifest) (*laterState, *authv1.Registry, error) {
-	sameTimeline := true
-	var err error
-	if m != w.target {
-		sameTimeline, err = w.continues(ctx, m, w.target)
+// isContinuedBy reports whether a later backup is of the restored timeline.
+func (w *restoration) isContinuedBy(ctx context.Context, m *Manifest) (bool, error) {
+	switch {
+	case m == w.target:
+		return true, nil
+	case m.Version > clusterversion.Latest:
+		return false, errors.New("it was written by a later version of Granary")
 	}
-	if err != nil {
-		return nil, nil, err
-	}
-	l, err := w.openLater(ctx, m, sameTimeline)
-	if err != nil {
-		return nil, nil, err
-	}
-	credentials, err := l.credentials()
-	return l, credentials, err
+	return w.continues(ctx, m, w.target)
 }
 
 func (w *restoration) noteUnchecked(id string, cause error) {
-	w.result.Unchecked = append(w.result.Unchecked, fmt.Sprintf("backup %s: %v", id, cause))
+	if text := fmt.Sprintf("backup %s: %v", id, cause); !slices.Contains(w.result.Unchecked, text) {
+		w.result.Unchecked = append(w.result.Unchecked, text)
+	}
 }

@@ -2,7 +2,6 @@ package backup_test
 
 import (
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -19,6 +18,7 @@ import (
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
 	"github.com/granary-dev/granary/test/testkit"
+	"github.com/granary-dev/granary/test/testkit/testapp"
 )
 
 const credentials = "granary.auth/" + keyring.RegistryKey
@@ -100,7 +100,7 @@ func TestRestoreKeepsRevocations(t *testing.T) {
 	}
 }
 
-func TestRestoreListsTheDeletionsThatItUndoes(t *testing.T) {
+func TestRestoreRepeatsLaterDeletions(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	c.app.Apply(shopApp)
@@ -119,19 +119,21 @@ func TestRestoreListsTheDeletionsThatItUndoes(t *testing.T) {
 	c.compact()
 	c.deleteCard("deleted")
 	c.deleteGrain("probe/deleted")
-	c.deleteApp()
+	c.backUp()
+	c.deleteApp() // with its record of deletions
+	c.must(c.services.Erase.Purge(t.Context(), "shop"))
+	c.compact()
 	c.backUp()
 
 	result := c.restore(backup.RestoreOptions{Backup: first.ID})
-	const want = "[app shop granary.entity/shop/card/deleted granary.entity/shop/card/erased " +
+	const want = "[granary.entity/shop/card/deleted granary.entity/shop/card/erased " +
 		"granary.entity/shop/card/reused probe/deleted probe/erased probe/reused]"
 	wantText(t, "erasures", result.Erasures, want)
-	file, err := os.ReadFile(result.ErasuresFile)
-	c.must(err)
-	parsed, err := backup.ParseErasures(file)
-	c.must(err)
-	wantText(t, "the file", parsed, want)
-	wantText(t, "the erased card", c.open(result, c.now()).spent("card", "erased"), "7")
+	wantText(t, "apps", result.ReturnedApps, "[shop]")
+	restored := c.open(result, c.now())
+	wantText(t, "cards", testapp.Query(t, restored.Conn, "SELECT card FROM shop_pay"), "[kept]")
+	wantText(t, "probes", restored.count("probe"), "1")
+	restored.stopAndVerify()
 }
 
 func TestRestoreConsidersTheDeletionsOfEveryCluster(t *testing.T) {
@@ -147,24 +149,13 @@ func TestRestoreConsidersTheDeletionsOfEveryCluster(t *testing.T) {
 	restored := c.open(c.restore(backup.RestoreOptions{Backup: common.ID}), c.now().Add(time.Minute))
 	restored.deleteGrain("probe/restored")
 	restored.deleteGrain("probe/both")
-	ofRestored := restored.backUp()
+	restored.backUp()
 
 	result := c.restore(backup.RestoreOptions{Backup: common.ID})
 	wantText(t, "erasures", result.Erasures, "[probe/both probe/original probe/restored]")
 	wantText(t, "unchecked", result.Unchecked, "[]")
 	result = c.restore(backup.RestoreOptions{Backup: ofOriginal.ID})
-	if len(result.Unchecked) != 1 || !strings.Contains(result.Unchecked[0], ofRestored.ID) {
-		t.Errorf("backup %s of another timeline is not reported: %v", ofRestored.ID, result.Unchecked)
-	}
-}
-
-func TestParseErasuresNamesTheBadLine(t *testing.T) {
-	for _, line := range []string{"probe/1", "{}", `{"grain":"probe/1","app":"shop"}`} {
-		_, err := backup.ParseErasures([]byte("\uFEFF{\"app\":\"shop\"}\r\n\r\n" + line))
-		if err == nil || !strings.HasPrefix(err.Error(), "line 3:") {
-			t.Errorf("%s: got %v, want an error for line 3", line, err)
-		}
-	}
+	wantText(t, "those of the other timeline", result.Erasures, "[probe/restored]")
 }
 
 func TestRestoreDoesNotRepeatErasedDeliveries(t *testing.T) {
@@ -182,9 +173,9 @@ func TestRestoreDoesNotRepeatErasedDeliveries(t *testing.T) {
 	c.deleteGrain("probe/kept") // by mistake, and not yet erased
 	c.backUp()
 
-	result := c.restore(backup.RestoreOptions{At: at})
-	wantText(t, "still erased", result.StillErased, "[probe/old]")
-	wantText(t, "erasures", result.Erasures, "[probe/kept]")
+	result := c.restore(backup.RestoreOptions{At: at, Keep: []string{"probe/kept"}})
+	wantText(t, "erasures", result.Erasures, "[probe/old]")
+	wantText(t, "kept", result.Kept, "[probe/kept]")
 	restored := c.open(result, c.now())
 	for _, to := range []string{"kept", "old", "new"} {
 		restored.ask("probe/sender", &probev1.Append{Value: 3, To: to, Amount: 1})

@@ -36,6 +36,8 @@ type RestoreOptions struct {
 	Now time.Time
 	// Archive, if set, is the new cluster's shared archive. It receives the segments in place of Dir.
 	Archive archive.Store
+	// Keep names the grains whose later deletions are not repeated, as KIND/KEY. A final * matches any rest.
+	Keep []string
 }
 
 // Restored describes a restored data directory.
@@ -49,11 +51,13 @@ type Restored struct {
 	// RevokedKeys and RevokedCertificates were revoked after the restored moment, and stay revoked.
 	RevokedKeys         []string `json:"revokedKeys,omitempty"`
 	RevokedCertificates []string `json:"revokedCertificates,omitempty"`
-	// Erasures are the deletions that the restore has undone. ErasuresFile lists them too.
-	Erasures     []Erasure `json:"erasures,omitempty"`
-	ErasuresFile string    `json:"erasuresFile,omitempty"`
+	// Erasures are the later deletions that the restored node repeats, and Kept those that were exempted.
+	Erasures []Erasure `json:"erasures,omitempty"`
+	Kept     []Erasure `json:"kept,omitempty"`
+	// ReturnedApps were removed after the restored moment.
+	ReturnedApps []string `json:"returnedApps,omitempty"`
 	// SkippedErased is set if the replay met erased records. Every grain that was erased before the backup then stays
-	// deleted. StillErased has those that are known by name and may have existed at the restored moment.
+	// deleted. StillErased has those that are known by name, and whose deletions are not among the Erasures.
 	SkippedErased bool      `json:"skippedErased,omitempty"`
 	StillErased   []Erasure `json:"stillErased,omitempty"`
 	// Unchecked names the later backups whose revocations or deletions could not be read, with the causes.
@@ -81,6 +85,7 @@ func (r *Repository) Restore(ctx context.Context, o RestoreOptions) (*Restored, 
 	if err != nil {
 		return nil, err
 	}
+	w.keep = o.Keep
 	w.segments, w.namespace = layout.LocalDir(dir.FS, o.Dir), layout.Local
 	if o.Archive != nil {
 		w.segments, w.namespace = o.Archive, w.store.Identity().StoreID
@@ -113,7 +118,7 @@ func leftovers(dir datadir.Dir) ([]string, error) {
 		return nil, fmt.Errorf("data directory %s is not empty: restore into a new one", dir.Path)
 	}
 	names = slices.DeleteFunc(names, func(name string) bool { return !storeFile.MatchString(name) })
-	return append(names, dir.FS.PathJoin("segments", layout.Local), laterDir, erasuresFile), err
+	return append(names, dir.FS.PathJoin("segments", layout.Local), laterDir, string(datadir.Erasing)), err
 }
 
 func prepare(dir datadir.Dir) error {
@@ -231,8 +236,12 @@ type restoration struct {
 	result    Restored
 	// redelivered has the targets of the erased deliveries that the new cluster will repeat.
 	redelivered map[grains.Ref]bool
+	// replaced has the grains with a replayed state replacement in a rewritten entry.
+	replaced map[grains.Ref]bool
 	// requests is nil for the state of a later backup.
-	requests requests
+	requests  requests
+	deletions deletions
+	keep      []string
 }
 
 func (p *replay) newRestoration(dir string, ends cut) (*restoration, error) {
@@ -243,8 +252,8 @@ func (p *replay) newRestoration(dir string, ends cut) (*restoration, error) {
 	}
 	return &restoration{replay: p, ends: ends, table: tableOf(p.target.Shards[:len(ends)]), store: store,
 		shards: make([]persistence.Rebuild, len(ends)), firstHole: map[uint64]uint64{},
-		redelivered: map[grains.Ref]bool{},
-		later:       map[*Manifest]*laterState{}, result: Restored{Dir: dir, Backup: p.target.ID, Shards: len(ends)}}, nil
+		redelivered: map[grains.Ref]bool{}, replaced: map[grains.Ref]bool{},
+		later: map[*Manifest]*laterState{}, result: Restored{Dir: dir, Backup: p.target.ID, Shards: len(ends)}}, nil
 }
 
 func (w *restoration) run(ctx context.Context) error {
@@ -265,11 +274,7 @@ func (w *restoration) run(ctx context.Context) error {
 	if w.base != nil {
 		w.result.LostSegments = len(w.base.Lost())
 	}
-	err = w.completeErasures(ctx)
-	if err != nil {
-		return err
-	}
-	err = w.compareWithLater(ctx)
+	err = w.followLater(ctx)
 	if err != nil {
 		return err
 	}

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// Marker is a file that tells a node about its directory. All but [Recovered] keep it from starting.
+// Marker is a file that tells a node about its directory. All but [Recovered] and [Erasing] keep it from starting.
 type Marker string
 
 // The markers.
@@ -15,6 +15,7 @@ const (
 	Recovering Marker = "RECOVERING"
 	Fenced     Marker = "FENCED"
 	Recovered  Marker = "RECOVERED"
+	Erasing    Marker = "ERASING"
 )
 
 func (m Marker) advice() string {
@@ -23,6 +24,8 @@ func (m Marker) advice() string {
 		return "granary restore has not finished: run it again"
 	case Recovering:
 		return "granary recover has not finished: run it again"
+	case Erasing:
+		return "granary restore has finished: the node repeats the later erasures, removes this file, and then serves"
 	case Recovered:
 		return "granary recover has finished: the node rebuilds all apps, and then removes this file"
 	}

@@ -101,7 +101,8 @@ func (s *shard) redaction(r *record) {
 			c.fail("%w", excerpt.err)
 		}
 	})
-	if g := s.grains[name]; g != nil && g.kind != nil && !g.kind.Stateless() && !s.gaveAway(name) {
+	g, byRestore := s.grains[name], len(r.reason) > 0
+	if g != nil && g.kind != nil && !g.kind.Stateless() && !s.gaveAway(name) && !byRestore {
 		g.redacted = true
 	}
 	switch {

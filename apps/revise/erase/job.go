@@ -34,6 +34,8 @@ type job struct {
 	grains   *shardcall.Grains
 	status   *appv1.ErasureStatus
 	reported time.Time
+	// logged is the seq of its record in the app's log of erasures.
+	logged uint64
 }
 
 // phase is a part of an erasure, with the name that its status shows.
@@ -85,8 +87,7 @@ func (s *survey) startJob(ctx context.Context, req *appv1.DeleteEntityRequest) e
 	if err != nil {
 		return err
 	}
-	logged := &pb.Deletion{Hash: hash, Entity: req.Entity, WithOwners: req.WithOwners}
-	_, err = s.Grains.CommitToAll(ctx, logged, app.DeletionsKind+"/"+app.ErasureLogKey(s.name))
+	s.job.logged, err = s.logErasure(ctx, hash, req)
 	return err
 }
 
@@ -193,7 +194,7 @@ func sorted(all []string) []string { return slices.Compact(slices.Sorted(slices.
 
 // deleteGrains deletes a grain only after those that a repeated survey could not find without it.
 func (s *survey) deleteGrains(ctx context.Context) error {
-	for _, step := range []func(context.Context) error{s.saveScope, s.remember, s.confirmOwners} {
+	for _, step := range []func(context.Context) error{s.saveScope, s.remember, s.confirmOwners, s.logParts} {
 		if err := step(ctx); err != nil {
 			return err
 		}

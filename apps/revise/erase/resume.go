@@ -76,7 +76,7 @@ func (s *Service) Resume(ctx context.Context, status *appv1.ErasureStatus) error
 	state := &pb.Erasure{}
 	err := s.Grains.Get(ctx, app.ErasureRef(status.App, status.Id).String(), state)
 	if err == nil && state.Request != nil {
-		err = s.repeat(ctx, state.Request)
+		err = s.attempt(ctx, status, state.Request)
 	}
 	refusal, isRefusal := errors.AsType[*answer.Refusal](err)
 	switch {

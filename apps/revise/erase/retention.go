@@ -193,7 +193,7 @@ func (c Cleaner) Workers(ctx context.Context) (map[string]func(context.Context) 
 			workers["TTL of "+l.Name] = func(ctx context.Context) error { return c.ExpireSoon(ctx, l.Name) }
 		}
 	}
-	if err == nil && len(index) > 0 {
+	if err == nil {
 		err = c.addInterrupted(ctx, workers)
 	}
 	return workers, err

@@ -144,10 +144,14 @@ func (s *Retention) deleteGrain(ctx context.Context, req *v1.DeleteGrainRequest)
 		return s.Erase.DeleteGrain(ctx, ref.Key)
 	} else if unknown == nil && kind.Name == app.ActorKind {
 		return s.Erase.Actors.DeleteGrain(ctx, ref.Key)
-	} else if unknown == nil && kind.Name == reviews.Accounts {
-		return s.Reviews.DeleteAccount(ctx, ref.Key)
 	} else if unknown == nil && kind.Reserved() {
 		return nil, reservedKind("grain", kind.Name)
+	}
+	if err := s.Erase.MarkDeletion(ctx, ref); err != nil {
+		return nil, err
+	}
+	if unknown == nil && kind.Name == reviews.Accounts {
+		return s.Reviews.DeleteAccount(ctx, ref.Key)
 	}
 	res, err := s.Shards.DeleteGrain(ctx, ref)
 	if err == nil && unknown != nil && res.GetRecords() == 0 {
