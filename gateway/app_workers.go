@@ -63,6 +63,7 @@ func (g *Gateway) monitorApps(b *backend) {
 		g.opts.Metrics.MustRegister(faults)
 	}
 	g.life.Run(faults.Run)
+	g.life.Run((&erase.Monitor{Service: b.apps.Erase, Selects: b.leadsSubscription, Problems: b.broker.Problems}).Run)
 	g.life.Run(g.publisher.reportRefusedKeys)
 	g.life.Run(b.apps.Sources.Run)
 	g.life.Run(func(ctx context.Context) {

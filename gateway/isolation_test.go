@@ -52,7 +52,8 @@ var appSubjects = map[string]string{
 	"actor_dead_letters": "%s", "actor_requests": "%s/bank", "actor_runaway": "%s/box", "app_events_refused": "%s/order",
 	"app_field_missing": "%s/order/user", "app_items_unknown": "%s/order/item", "app_model_held": "%s/risk",
 	"app_not_rebuilt": "%s", "app_rebuilding": "%s", "app_rule_failing": "%s/order/any", "decisions_degraded": "%s",
-	"key_overloaded": "%s/user", "lists_short": "%s/view", "timers_not_started": "%s", "timers_overdue": "%s",
+	"erasure_unfinished": "%s/user/1",
+	"key_overloaded":     "%s/user", "lists_short": "%s/view", "timers_not_started": "%s", "timers_overdue": "%s",
 }
 
 // otherConditions belong to no single app, even if their subject, such as a view, has an app's name.

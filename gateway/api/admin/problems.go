@@ -14,7 +14,7 @@ import (
 var appConditions = []string{
 	"actor_dead_letters", "actor_requests", "actor_runaway", "app_events_refused", "app_field_missing",
 	"app_items_unknown", "app_model_held", "app_not_rebuilt", "app_rebuilding", "app_rule_failing", "decisions_degraded",
-	"key_overloaded", "lists_short", "timers_not_started", "timers_overdue",
+	"erasure_unfinished", "key_overloaded", "lists_short", "timers_not_started", "timers_overdue",
 }
 
 // visibleLoad returns a node's load as the caller may see it. The text of a problem may name any app or key, so without
