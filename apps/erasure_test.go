@@ -38,8 +38,8 @@ labels: {clicked: {of: home, by: click.list, item: click.item}}
 rank: {home: {each: item, from: [request], score: item.n}}
 `
 
-// wantErasure deletes ENTITY/KEY after a dry run, and wants these events from both. Those that only lose the key end with
-// "*". A repeat must find none.
+// wantErasure deletes ENTITY/KEY after a dry run, and wants these events from both. Those that only lose the key end
+// with "*". A repeat must find none.
 func (r *rig) wantErasure(subject string, withOwners bool, want string) *appv1.DeleteEntityResponse {
 	r.t.Helper()
 	req := &appv1.DeleteEntityRequest{App: "a", WithOwners: withOwners}
@@ -428,7 +428,8 @@ func TestErasingAShopKeepsEveryPaymentAndLimit(t *testing.T) {
 
 const devices = `
 app: a
-events: {sale: {fields: {id: string, at: time, card: string, device: string, email: string, item: string}, id: id, time: at}}
+events:
+  sale: {fields: {id: string, at: time, card: string, device: string, email: string, item: string}, id: id, time: at}
 entities:
   card:
     key: card
@@ -443,8 +444,8 @@ decide: {sale: {entity: card, rules: [{name: many, when: card.n > 9, then: decli
 `
 
 func deviceSale(id, minute int, card, device string) string {
-	return fmt.Sprintf(`{"id":"sale-%d","at":"2024-03-01T10:%02d:00Z","card":%q,"device":%q,"email":"%[3]s@mail"}`, id, minute,
-		card, device)
+	return fmt.Sprintf(`{"id":"sale-%d","at":"2024-03-01T10:%02d:00Z","card":%q,"device":%q,"email":"%[3]s@mail"}`,
+		id, minute, card, device)
 }
 
 func TestRedactedEventIsRetractedExactly(t *testing.T) {
@@ -502,11 +503,13 @@ func TestErasureRemovesValuesFromOtherPeoplesDecisions(t *testing.T) {
 func TestErasureSparesAnEqualTextOfAnotherField(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		r := newLabelRig(t, 2, devices)
-		r.sendApart("sale", `{"id":"1","card":"bob","device":"4242","item":"4242"}`, `{"id":"4242","card":"4242","item":"4242"}`)
+		r.sendApart("sale", `{"id":"1","card":"bob","device":"4242","item":"4242"}`,
+			`{"id":"4242","card":"4242","item":"4242"}`)
 		if res := r.wantErasure("device/4242", false, "1 sale*"); res.Mentions != 2 {
 			t.Errorf("got %v", res)
 		}
-		r.wantRows("SELECT id, card, device, item FROM a_sale ORDER BY 1", "('1', 'bob', NULL, '4242'), ('4242', '4242', NULL, '4242')")
+		r.wantRows("SELECT id, card, device, item FROM a_sale ORDER BY 1",
+			"('1', 'bob', NULL, '4242'), ('4242', '4242', NULL, '4242')")
 		if got := r.featuresOf("card", "bob", "4242"); got != "1 1 <nil> 0 4242 1 0 <nil> 1 4242" {
 			t.Errorf("the cards have %s", got)
 		}
@@ -515,7 +518,8 @@ func TestErasureSparesAnEqualTextOfAnotherField(t *testing.T) {
 
 func TestTimeToLiveRedactsNothing(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		r := newLabelRig(t, 1, strings.NewReplacer("{key: device,", "{key: device, ttl: 1d,", "item", "shop").Replace(devices))
+		expiring := strings.NewReplacer("{key: device,", "{key: device, ttl: 1d,", "item", "shop")
+		r := newLabelRig(t, 1, expiring.Replace(devices))
 		r.sendApart("sale", deviceSale(1, 1, "bob", "laptop"))
 		r.sweepAfter(2 * day)
 		r.wantKeys(false, "device/laptop")

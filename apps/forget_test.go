@@ -225,7 +225,8 @@ func TestDeletionOfALargeOwnerMergesAndResumes(t *testing.T) {
 		r.sweepAfter(2 * day)
 		r.delete("card", deleted)
 		forgets := 0
-		for record, err := range r.Grains.Records(t.Context(), 1, app.EntityKind, actors.History{Key: "a/shop/x", From: before}) {
+		later := actors.History{Key: "a/shop/x", From: before}
+		for record, err := range r.Grains.Records(t.Context(), 1, app.EntityKind, later) {
 			r.must(err)
 			if strings.HasSuffix(record.Event, "Forget") {
 				forgets++

@@ -138,7 +138,7 @@ func (w town) features(entity *plan.Entity, app, key string, names []string) (li
 		case strings.Contains(name, "SINCE") || strings.Contains(name, "TOGETHER") || f.Outcomes != nil || f.Rule != "":
 		case f.Label != "" && !isPersonal: // a stopped event joins the series of a label later
 		case isPersonal || !strings.Contains("AGGREGATE_FIRST AGGREGATE_LAST AGGREGATE_TOP", name):
-			lines = append(lines, fmt.Sprint(app, " ", entity.Name, " ", key, " ", f.Name, " ", plan.FromProto(res.Rows[0].Values[i])))
+			lines = append(lines, fmt.Sprintln(app, entity.Name, key, f.Name, plan.FromProto(res.Rows[0].Values[i])))
 		}
 	}
 	return lines

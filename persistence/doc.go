@@ -170,10 +170,10 @@
 //
 // # Redactions
 //
-// A redaction (docs/adr/0062) is an erasure that replaces records instead of dropping them. The first one raises the store
-// to format 6. Its keys stay until the manifest says that it is complete, and reads apply them meanwhile. The outcomes,
-// reminders and dead letters of replaced records are pinned as replaced. Other pins go when the floor passes the snapshot
-// that follows the redaction.
+// A redaction (docs/adr/0062) is an erasure that replaces records instead of dropping them. The first one raises the
+// store to format 6. Its keys stay until the manifest says that it is complete, and reads apply them meanwhile. The
+// outcomes, reminders and dead letters of replaced records are pinned as replaced. Other pins go when the floor passes
+// the snapshot that follows the redaction.
 //
 // # Head snapshots
 //

@@ -15,8 +15,8 @@ import (
 	"github.com/granary-dev/granary/persistence/segment"
 )
 
-// A redaction's replacements are keys until a rewrite has put them into the segments. Every reader applies them: those of
-// a grain through [Erasures.redacting] and [ArchivedGrain.Visit], and those of the journal through replaceRedacted.
+// A redaction's replacements are keys until a rewrite has put them into the segments. Every reader applies them: those
+// of a grain through [Erasures.redacting] and [ArchivedGrain.Visit], and those of the journal through replaceRedacted.
 
 func replacementPrefix(shard uint64) []byte { return append(key(shard, keyErasure), replacements) }
 

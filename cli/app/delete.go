@@ -40,8 +40,8 @@ stay. If the command is interrupted, the cluster continues the erasure; granary 
 An actor is deleted with its timers, history and dead letters. The callers that wait for it get an error.
 
 JSON output: app, entity, key, dryRun, existed, erased and redacted (events by type), owners, dependents and
-deletedActors (also deleted), records (replaced copies), incomplete (features), mentions, spared (the generations that keep
-an equal key), lists and obstacles (only in a dry run). For an actor: app, actor, key, dryRun, existed.`,
+deletedActors (also deleted), records (replaced copies), incomplete (features), mentions, spared (the generations that
+keep an equal key), lists and obstacles (only in a dry run). For an actor: app, actor, key, dryRun, existed.`,
 		Example: `  granary app delete payments card c1 --yes
   granary app delete store user ada --with-owners --dry-run
   granary app delete bank wallet/ada --yes`,

@@ -65,7 +65,8 @@ func serve(t *testing.T, template string) *server {
 	time.Sleep(time.Until(opening))
 	s, listener := &server{T: t}, bufconn.Listen(64<<10)
 	o := node.Options{Catalog: testapp.Catalog(), Shards: 2, DataDir: "data", FS: vfs.NewMem(), Now: s.now}
-	process := must(node.Serve(t.Context(), node.ProcessOptions{Options: o, Listener: listener, Connectors: people.Bank{}}))
+	options := node.ProcessOptions{Options: o, Listener: listener, Connectors: people.Bank{}}
+	process := must(node.Serve(t.Context(), options))
 	s.node = process.Node()
 	dial := func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) }
 	s.conn = must(grpc.NewClient("passthrough:///memory", grpc.WithContextDialer(dial),

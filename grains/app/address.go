@@ -75,7 +75,8 @@ func ErasureID(hash uint64, withOwners bool) string {
 // ErasureRef returns the grain of the unfinished erasure with an [ErasureID].
 func ErasureRef(app, id string) grains.Ref { return grains.Ref{Kind: ErasureKind, Key: app + "/" + id} }
 
-// ErasureLogKey returns the key of the grain of [DeletionsKind] whose history has a Deletion for each erasure of an app.
+// ErasureLogKey returns the key of the grain of [DeletionsKind] whose history has a Deletion for each erasure of an
+// app.
 func ErasureLogKey(app string) string { return app + "/erasures" }
 
 // FirstRetractionGrain returns the grain that gets a Deletion before an app's first RetractEvent. Its history has

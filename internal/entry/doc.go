@@ -140,10 +140,10 @@
 //
 // # Redactions
 //
-// A redaction (type 19) names a grain and replaces some of its earlier records. Its payload is uv count, then an excerpt
-// with one record as bytes for each. It takes no seq, and is first in its entry. If the shard owns the grain and its kind
-// has a state, a state replacement and its snapshot follow, and nothing else. One that a restore has written has a
-// reason and is alone.
+// A redaction (type 19) names a grain and replaces some of its earlier records. Its payload is uv count, then an
+// excerpt with one record as bytes for each. It takes no seq, and is first in its entry. If the shard owns the grain
+// and its kind has a state, a state replacement and its snapshot follow, and nothing else. One that a restore has
+// written has a reason and is alone.
 //
 // Extension 22 has no data. It marks a replacement, and every turn of the grain from the first replacement up to the
 // redaction. Such a turn has no state digest, and its replay need not give its effects. Both need cluster version 8.

@@ -1,7 +1,7 @@
 // Package erase deletes entities and apps with all copies of their events, on request or when they expire.
 //
-// The erasure of a key (docs/adr/0062) has three parts. A survey finds its grains and events, and derives the scope. The
-// job journals that scope and deletes the grains. A sweep then removes the scope from all that stays.
+// The erasure of a key (docs/adr/0062) has three parts. A survey finds its grains and events, and derives the scope.
+// The job journals that scope and deletes the grains. A sweep then removes the scope from all that stays.
 package erase
 
 import (

@@ -13,8 +13,8 @@ import (
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
-// A personal key is one that only a person's events have named, such as an email address. It is deleted with the person.
-// A plain deletion keeps it, and remembers its hash in case the key turns out to be a person's.
+// A personal key is one that only a person's events have named, such as an email address. It is deleted with the
+// person. A plain deletion keeps it, and remembers its hash in case the key turns out to be a person's.
 
 const (
 	// maxParties bounds the keys that are examined.

@@ -16,8 +16,8 @@ import (
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
-// A scope finds a key by rules, because a leader has no compiled versions of the app. They cover the key as clients write
-// it, and each other spelling that a stored event has, such as the input of a computed key.
+// A scope finds a key by rules, because a leader has no compiled versions of the app. They cover the key as clients
+// write it, and each other spelling that a stored event has, such as the input of a computed key.
 
 // addRules adds those for a key of an entity as the newest version of each role reads it.
 func (s *survey) addRules(entity *plan.Entity, readers map[string][]*plan.Reference, key string) {

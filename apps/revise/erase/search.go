@@ -149,7 +149,7 @@ func (s *survey) namesOthers(event *eventlog.Event) bool {
 
 // hasLostKey reports whether an earlier deletion has removed the key from an event.
 func (s *survey) hasLostKey(event *eventlog.Event) bool {
-	return slices.ContainsFunc(event.Redacted.GetKeys(), func(k *pb.ErasedKey) bool { return k.Hash == s.scope.Erased.Hash })
+	return slices.ContainsFunc(event.Redacted.GetKeys(), func(k *pb.ErasedKey) bool { return k.Hash == s.hash })
 }
 
 // findRedacted notes the events from which an earlier deletion has removed a person's key.

@@ -10,9 +10,9 @@ import (
 	"github.com/granary-dev/granary/grains/app/plan"
 )
 
-// findLabels notes the events that label those that are erased in some grains, but are stored with another entity or in a shared
-// grain. It has to scan, because a case does not know the retracted ones. An event of another key of the same entity
-// belongs to that key.
+// findLabels notes the events that label those that are erased in some grains, but are stored with another entity or in
+// a shared grain. It has to scan, because a case does not know the retracted ones. An event of another key of the same
+// entity belongs to that key.
 func (s *survey) findLabels(ctx context.Context, owners []string) error {
 	cases := map[string]bool{}
 	for _, owner := range owners {

@@ -20,8 +20,8 @@ import (
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
-// survey is what the deletion of a key erases. It is complete before anything is deleted, because only the key's history
-// leads to some of it.
+// survey is what the deletion of a key erases. It is complete before anything is deleted, because only the key's
+// history leads to some of it.
 type survey struct {
 	*Service
 	name   string

@@ -75,7 +75,8 @@ func (s *survey) spareKey(key string) {
 	}
 }
 
-// spareShared keeps those of some texts that a remaining event has, or a series that the erased events have not reached.
+// spareShared keeps those of some texts that a remaining event has, or a series that the erased events have not
+// reached.
 func (s *survey) spareShared(ctx context.Context, texts []string) error {
 	scope := proto.CloneOf(s.scope)
 	scope.Texts, scope.Through = texts, math.MaxInt64

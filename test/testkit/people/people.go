@@ -126,7 +126,8 @@ func (l Life) Step(ctx context.Context, conn grpc.ClientConnInterface, app, who 
 func (l Life) Erase(ctx context.Context, conn grpc.ClientConnInterface, app, who string) error {
 	for _, name := range l.Actors {
 		actor, key, _ := strings.Cut(strings.ReplaceAll(name, "WHO", who), "/")
-		_, err := appv1.NewActorServiceClient(conn).DeleteActor(ctx, &appv1.DeleteActorRequest{App: app, Actor: actor, Key: key})
+		_, err := appv1.NewActorServiceClient(conn).DeleteActor(ctx,
+			&appv1.DeleteActorRequest{App: app, Actor: actor, Key: key})
 		if err != nil {
 			return err
 		}

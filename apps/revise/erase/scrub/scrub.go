@@ -1,8 +1,8 @@
 // Package scrub removes an erased key and its values from the records and states of other grains (docs/adr/0062). It
 // is pure: a [pb.Scope] and a record go in, and a replacement comes out.
 //
-// Invariant: only the fields in [treatments] change, so an erased text that equals the name of a rule or a type of event
-// harms nothing. Scrubbing a record again changes nothing.
+// Invariant: only the fields in [treatments] change, so an erased text that equals the name of a rule or a type of
+// event harms nothing. Scrubbing a record again changes nothing.
 package scrub
 
 import (

@@ -57,7 +57,8 @@ func (e *edit) replaceWord(text, word string) string {
 		return text
 	}
 	const edge = `[^\pL\pN]`
-	pattern := regexp.MustCompile(`(^|` + edge + `)` + regexp.QuoteMeta(strings.ToValidUTF8(word, "")) + `($|` + edge + `)`)
+	literal := regexp.QuoteMeta(strings.ToValidUTF8(word, ""))
+	pattern := regexp.MustCompile(`(^|` + edge + `)` + literal + `($|` + edge + `)`)
 	for pattern.MatchString(text) { // two occurrences may share an edge
 		text, e.Changed = pattern.ReplaceAllString(text, "${1}"+Erased+"${2}"), true
 	}

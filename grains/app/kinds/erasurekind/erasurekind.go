@@ -38,7 +38,8 @@ func extendScope(t *grains.Turn, s *pb.Erasure, _ *pb.Scope) error {
 func report(t *grains.Turn, s *pb.Erasures, e *pb.ErasureReport) error {
 	status := e.Status
 	status.Reported = t.Now().UnixMicro()
-	i := slices.IndexFunc(s.Erasures, func(o *appv1.ErasureStatus) bool { return o.App == status.App && o.Id == status.Id })
+	isSame := func(o *appv1.ErasureStatus) bool { return o.App == status.App && o.Id == status.Id }
+	i := slices.IndexFunc(s.Erasures, isSame)
 	switch {
 	case i < 0 && e.Started:
 		s.Erasures = append(s.Erasures, status)
