@@ -68,6 +68,7 @@ import (
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/cluster/routing/shardcall"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/messaging/broker"
 )
 
 // LastCopy returns the newest state of a grain that the node has, or nil.
@@ -118,7 +119,7 @@ func New(catalog *grains.Catalog, router routing.Router, clock shardcall.Clock) 
 		Retrain: s.Retrain}
 	s.Retractions = &retract.Service{Grains: g, Apps: s.Registry, Barrier: s.Barrier}
 	s.Erase = &erase.Service{Grains: g, Apps: s.Registry, Barrier: s.Barrier, Locate: s.Locate, Lists: s.Lists,
-		Actors: s.Actors}
+		Actors: s.Actors, Broker: broker.New(catalog, router, clock)}
 	s.Monitor = &monitor.Service{Grains: g, Apps: s.Registry, Barrier: s.Barrier, Retrain: s.Retrain, Timers: s.Timers,
 		Actors: s.Actors}
 	s.Reviews = reviews.Service{Apps: s.Registry, Barrier: s.Barrier, Ingest: s.Ingest, Reads: s.Reads}

@@ -7,13 +7,13 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/granary-dev/granary/cluster/history/published"
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/gateway/api/render"
 	"github.com/granary-dev/granary/grains/app"
 	"github.com/granary-dev/granary/internal/entry"
 	"github.com/granary-dev/granary/messaging/broker"
 	"github.com/granary-dev/granary/messaging/subscription"
-	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -26,7 +26,7 @@ type topicStream struct {
 	grpc.ServerStream
 	req      *granaryv1.SubscribeRequest
 	source   broker.Source
-	messages map[*granaryv1.HistoryRecord][]*pb.Message
+	messages map[*granaryv1.HistoryRecord]*published.Record
 	err      error
 }
 
@@ -43,7 +43,7 @@ func (subs *subscriptions) openTopic(req *granaryv1.SubscribeRequest, srv grpc.S
 	case len(req.Types) > 0:
 		return nil, answer.Invalid(answer.InvalidType, "types", "the messages of a topic have no types")
 	default:
-		return &topicStream{srv, req, source, map[*granaryv1.HistoryRecord][]*pb.Message{}, nil}, nil
+		return &topicStream{srv, req, source, map[*granaryv1.HistoryRecord]*published.Record{}, nil}, nil
 	}
 }
 
@@ -52,8 +52,8 @@ func (t *topicStream) configure(cfg *subscription.Config) {
 	cfg.Record = func(lineage, index uint64, r *entry.Record) *granaryv1.HistoryRecord {
 		record := &granaryv1.HistoryRecord{Seq: r.Seq, PayloadProtobuf: r.Payload,
 			Position: answer.Position(entry.Position{Lineage: lineage, Index: index, Ordinal: r.Ordinal})}
-		messages, err := t.source.Messages(lineage, index, r)
-		t.messages[record], t.err = messages, cmp.Or(t.err, err)
+		decoded, err := t.source.Decode(lineage, index, r)
+		t.messages[record], t.err = &decoded, cmp.Or(t.err, err)
 		return record
 	}
 }
@@ -67,7 +67,8 @@ func (t *topicStream) SendMsg(response any) error {
 	out := &granaryv1.SubscribeResponse{Position: in.Position, Live: in.Live}
 	for _, item := range in.Items {
 		record := item.GetRecord()
-		for i, m := range t.messages[record] {
+		decoded := cmp.Or(t.messages[record], &published.Record{})
+		for i, m := range decoded.Messages(0, len(decoded.Items)) {
 			if !strings.HasPrefix(m.Key, t.req.KeyPrefix) {
 				continue
 			}

@@ -150,6 +150,10 @@ func (s *settlement) add(leased *batch, d delivery, results ...actors.Result) {
 	case actors.Folded:
 		s.stored = append(s.stored, d.AckId)
 	case actors.Conflict:
+		if d.Redacted { // the app has its event as it was published
+			s.stored = append(s.stored, d.AckId)
+			return
+		}
 		leased.conflicts.Add(1)
 		fallthrough
 	case actors.Rejected:

@@ -35,7 +35,7 @@ func (m *appMessage) convert(sink *pb.KindSink, created int64) {
 		m.publication = &publication{}
 		return
 	}
-	m.input.FallbackID, m.input.Headers = m.Id, m.Headers
+	m.input.FallbackID, m.input.Headers, m.input.Redacted = m.Id, m.Headers, m.Redacted
 	m.input.JSON, m.invalid = appEvent(m.Message)
 	m.sent = m.Published
 	if header := m.Headers[published.EventTimeHeader]; header != "" {

@@ -14,6 +14,8 @@ import (
 // deadLetterHops leaves room for the send to the topic within the limit of 64 hops.
 const deadLetterHops = 63
 
+const subscriptionHeader = "dead-letter-subscription"
+
 // DeadLetterName returns the default dead-letter topic of a subscription or view. It is a valid name, and not that of
 // the source, whose reader would get its own dead letters for ever.
 func DeadLetterName(reader, source string) string {
@@ -54,11 +56,12 @@ func (r *reader) deadLetter(d delivery, attempts uint32, reason string) forward 
 func (r *reader) deadLetterTo(topic *pb.Topic, d delivery, attempts uint32, reason string) forward {
 	headers := map[string]string{}
 	maps.Copy(headers, d.Headers)
-	headers["dead-letter-id"], headers["dead-letter-subscription"] = d.Id, r.config.Settings.Name
+	headers["dead-letter-id"], headers[subscriptionHeader] = d.Id, r.config.Settings.Name
 	headers["dead-letter-attempts"], headers["dead-letter-reason"] = fmt.Sprint(attempts), reason
 	letter := newRecord{grain: topicGrain(topic, partitionOf(topic, d.Key))}
 	letter.add(&pb.Message{
 		Key: d.Key, Data: d.Data, Headers: headers, Type: d.Type, Grain: d.Grain, Tombstone: d.Tombstone,
+		Redacted: d.Redacted,
 	})
 	return forward{&brokerv1.Forward{
 		AckId: d.AckId, Envelope: letter.envelope(), DeadLetter: true, RelayedHops: min(d.hops, deadLetterHops),

@@ -10,6 +10,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/cluster/history/published"
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/internal/entry"
@@ -74,7 +75,7 @@ func (r *reader) keyHash(m *pb.Message) uint32 {
 	if m.Key == "" || !r.ordered() {
 		return 0
 	}
-	hash := xxhash.Sum64String(m.Key)
+	hash := published.KeyHash(m.Key)
 	if m.Grain != "" {
 		hash += 31 * xxhash.Sum64String(m.Grain)
 	}

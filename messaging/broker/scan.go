@@ -132,7 +132,7 @@ func (s *scanner) collect(scan *brokerv1.Scan, p *brokerv1.Point, r *record, wan
 	var span *brokerv1.Span
 	for i, m := range r.Items {
 		if m == nil {
-			span = nil
+			span, s.progress = nil, s.progress || s.source.topic != nil // an erased message counts as acknowledged
 			continue
 		}
 		key := s.keyHash(m)

@@ -34,6 +34,8 @@ type Event struct {
 	// Sender is set for the event of a source. Only its fields can make a conflict, because senders change the envelope
 	// of a redelivery.
 	Sender Sender
+	// Redacted says that an erasure has edited its message, so that it may lack required fields.
+	Redacted bool
 	// FormerID is the FallbackID that release 0.6.0 gives the event, if that differs.
 	FormerID string
 	// Complete, if set, may modify the checked event and its message. Only such an event may have a type with a parent.

@@ -3,8 +3,11 @@ package view
 import (
 	"context"
 	"errors"
+	"strings"
 
 	"github.com/granary-dev/granary/cluster/history/scan"
+	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/system/queue"
 	"github.com/granary-dev/granary/internal/entry"
 )
 
@@ -19,6 +22,8 @@ var errMissedDeletion = errors.New("a grain was erased before the query read its
 type deletions struct {
 	// indexes has the entry of each grain's latest tombstone. Rows from earlier entries are deleted.
 	indexes map[string]uint64
+	// redacted says that an erasure may have changed rows that the runner holds.
+	redacted bool
 	// The last row that a window took.
 	lastWindow   *window
 	lastGrain    []byte
@@ -66,13 +71,21 @@ func (r *runner) noteTombstone(index uint64, record *entry.Record) error {
 	return nil
 }
 
-// checkDeletions returns [errMissedDeletion] if the open windows may have rows of an erased grain.
+// noteRedaction takes the redaction of any grain.
+func (r *runner) noteRedaction(record *entry.Record) {
+	ofSource := record.Kind == r.source.Kind || app.IsStream(r.source.Stream) && !queue.IsKind(record.Kind)
+	if ofSource && r.progress.Pending > 0 && strings.HasPrefix(string(record.Key), r.source.Prefix) {
+		r.deleted.redacted = true
+	}
+}
+
+// checkDeletions returns [errMissedDeletion] if the open windows may have rows of an erased grain, or redacted ones.
 func (r *runner) checkDeletions(ctx context.Context) error {
 	if r.windows == nil {
 		return nil
 	}
 	missed, err := r.journal.MissedDeletion(ctx)
-	if missed {
+	if missed || r.deleted.redacted {
 		return errMissedDeletion
 	}
 	return err

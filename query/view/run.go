@@ -209,6 +209,8 @@ func (r *runner) read(ctx context.Context) (caughtUp bool, err error) {
 	caughtUp, err = r.journal.Read(ctx, func(h *entry.Header, record *entry.Record, repeated bool) (_ bool, err error) {
 		if record.Type == entry.Tombstone {
 			return true, r.noteTombstone(h.Index, record)
+		} else if record.Type == entry.Redaction && !repeated {
+			r.noteRedaction(record)
 		}
 		r.extracted, err = scan.Extract(&r.request, h.Lineage, h.Index, record, r.extracted[:0])
 		for i := range r.extracted {

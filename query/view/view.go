@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 
 	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/cluster/history/scan"
 	"github.com/granary-dev/granary/cluster/routing/answer"
@@ -96,9 +97,10 @@ func (s *Service) Run(ctx context.Context, d *viewv1.Definition) error {
 		return err
 	}
 	refusal := answer.Of(err)
-	if refusal.Code == codes.Aborted { // that is no failure if it was caused by Skip
+	if refusal.Code == codes.Aborted { // that is no failure if it was caused by Skip or an erasure
 		now, err := s.Broker.ViewState(ctx, d)
-		if err == nil && now.Checkpoint.GetSkip() > state.Checkpoint.GetSkip() {
+		restarted := !now.GetStopped() && len(now.GetStaged()) == 0 && proto.Equal(now.GetCheckpoint(), state.Checkpoint)
+		if err == nil && (restarted || now.Checkpoint.GetSkip() > state.Checkpoint.GetSkip()) {
 			return s.Run(ctx, d)
 		}
 	}

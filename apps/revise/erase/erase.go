@@ -20,6 +20,7 @@ import (
 	"github.com/granary-dev/granary/grains/app"
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/grains/app/spec"
+	"github.com/granary-dev/granary/messaging/broker"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
@@ -33,6 +34,7 @@ type Service struct {
 	Locate  *locate.Service
 	Lists   *lists.Service
 	Actors  *actorcall.Service
+	Broker  *broker.Broker
 }
 
 // DeleteEntity is AppService.DeleteEntity.
@@ -57,6 +59,9 @@ func (s *Service) Preview(ctx context.Context, req *appv1.DeleteEntityRequest) (
 	}
 	if err == nil {
 		_, err = v.checkActors(ctx)
+	}
+	if err == nil {
+		err = v.checkMessages(ctx)
 	}
 	if err != nil {
 		return nil, err

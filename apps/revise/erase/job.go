@@ -46,7 +46,8 @@ type phase struct {
 
 // erase makes one attempt, in which the sweep follows some phases.
 func (s *survey) erase(ctx context.Context, req *appv1.DeleteEntityRequest, steps ...phase) error {
-	steps = append(steps, phase{"redacting copies", s.sweep}, phase{"redacting actors", s.sweepActors})
+	steps = append(steps, phase{"redacting copies", s.sweep}, phase{"redacting actors", s.sweepActors},
+		phase{"redacting messages", s.sweepMessages})
 	err := s.startJob(ctx, req)
 	for i := 0; err == nil && i < len(steps); i++ {
 		s.job.status.Phase, s.job.status.Done = steps[i].name, 0
@@ -194,7 +195,8 @@ func sorted(all []string) []string { return slices.Compact(slices.Sorted(slices.
 
 // deleteGrains deletes a grain only after those that a repeated survey could not find without it.
 func (s *survey) deleteGrains(ctx context.Context) error {
-	for _, step := range []func(context.Context) error{s.saveScope, s.remember, s.confirmOwners, s.logParts} {
+	for _, step := range []func(context.Context) error{s.saveScope, s.remember, s.confirmOwners, s.logParts,
+		s.sweepFeeds} {
 		if err := step(ctx); err != nil {
 			return err
 		}

@@ -89,7 +89,7 @@ func (s *survey) run(ctx context.Context) error {
 	if s.isPerson {
 		steps = append(steps, s.classify, s.addOwners, s.findKeptLabels)
 	}
-	steps = append(steps, s.readErased, s.findPersonalKeys, s.findOwnActors, s.recallScope, s.findTexts,
+	steps = append(steps, s.readErased, s.findPersonalKeys, s.findOwnActors, s.recallScope, s.readMessages, s.findTexts,
 		s.checkExistence, s.report)
 	for _, step := range steps {
 		if err := step(ctx); err != nil {

@@ -62,8 +62,9 @@ type Batch struct {
 	// sent is nil unless an actor has sent the events.
 	sent []Sent
 	keys []flow.Key
-	// sender is as in [ordered.Event].
-	sender ordered.Sender
+	// sender and redacted are as in [ordered.Event].
+	sender   ordered.Sender
+	redacted bool
 	// skipsMarks says that no label of the running events is worth waiting for.
 	skipsMarks bool
 	// faults is nil for events that are not live.
@@ -201,7 +202,11 @@ func (b *Batch) warnOfNulls(json string, row plan.Row) {
 
 // check returns an event's fields in the declaring and in the routing version.
 func (b *Batch) check(json string) (declared, routed plan.Row, fault *plan.FieldError) {
-	declared, fault = b.declared.Check(json, b.service.Apps.Now())
+	if b.redacted {
+		declared, fault = b.declared.CheckRedacted(json, b.service.Apps.Now())
+	} else {
+		declared, fault = b.declared.Check(json, b.service.Apps.Now())
+	}
 	if fault != nil {
 		fault = b.redactFault(json, fault)
 	} else if !b.header.History {

@@ -101,7 +101,8 @@ func (d *delivery) byType() (groups [][]int) {
 	for position, e := range d.events {
 		i := slices.IndexFunc(groups, func(group []int) bool {
 			first := &d.events[group[0]]
-			return first.Type == e.Type && first.Sender == e.Sender && (first.Complete == nil) == (e.Complete == nil)
+			return first.Type == e.Type && first.Sender == e.Sender && first.Redacted == e.Redacted &&
+				(first.Complete == nil) == (e.Complete == nil)
 		})
 		if i < 0 {
 			i, groups = len(groups), append(groups, nil)
@@ -120,7 +121,7 @@ func (d *delivery) addBatch(ctx context.Context, positions []int, how Delivering
 	if err != nil {
 		return err
 	}
-	b.sender, b.events = first.Sender, make([]actors.Event, 0, len(positions))
+	b.sender, b.redacted, b.events = first.Sender, first.Redacted, make([]actors.Event, 0, len(positions))
 	if d.direct {
 		b.header.LaggingFeeds = b.laggingFeeds()
 	}

@@ -45,7 +45,7 @@ func open(a *registry.App, m ordered.Message) (opened, error) {
 	for i := range d.events {
 		e := &d.events[i]
 		e.Time, e.PredatesFeed, e.Lagging, e.StoredSince = m.Time, m.PredatesFeed, m.Lagging, m.StoredSince
-		e.FeedCreated = m.FeedCreated
+		e.FeedCreated, e.Redacted = m.FeedCreated, m.Redacted
 	}
 	return opened{Delivery: *d}, nil
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/granary-dev/granary/apps/registry"
 	"github.com/granary-dev/granary/apps/write/ingest"
 	"github.com/granary-dev/granary/apps/write/source/signature"
+	"github.com/granary-dev/granary/cluster/history/published"
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/cluster/routing/intake"
 	"github.com/granary-dev/granary/grains/app/spec"
@@ -64,6 +65,9 @@ func (s *Source) unpack(body []byte, headers map[string]string, messageID string
 	// Some batches mix typed items with others. Anywhere else, acknowledging those would hide a wrong path.
 	mixed := s.Each != "" && len(s.By.GetPaths()) > 0
 	for i, element := range elements {
+		if messageID != "" && element.Raw == published.ErasedItem {
+			continue
+		}
 		kind := ""
 		if element.IsObject() {
 			kind = locate(s.By, element, merged)

@@ -32,7 +32,7 @@ type Selector struct {
 
 // Record holds the messages of a journal record.
 type Record struct {
-	Items    []*pb.Message // by Point.Item; nil for a turn's other effects
+	Items    []*pb.Message // by Point.Item; nil for a turn's other effects, and for erased messages
 	Position entry.Position
 	// ID, if set, is that of its only message.
 	ID string
@@ -74,7 +74,7 @@ func StreamKey(key []byte, grainKey string) string {
 	return cmp.Or(strings.ToValidUTF8(string(key), "\uFFFD"), grainKey)
 }
 
-// Unpack decodes the payload of an [AppendEvent]. The messages alias it.
+// Unpack decodes the payload of an [AppendEvent]. The messages alias it, and the erased ones are nil.
 func Unpack(payload []byte) ([]*pb.Message, error) {
 	var body brokerv1.Append
 	if err := body.UnmarshalVTUnsafe(payload); err != nil {
@@ -94,7 +94,10 @@ func Unpack(payload []byte) ([]*pb.Message, error) {
 		if err := slab[i].UnmarshalVTUnsafe(data); err != nil {
 			return nil, err
 		}
-		items[i], rest = &slab[i], rest[n:]
+		if !isErased(&slab[i]) {
+			items[i] = &slab[i]
+		}
+		rest = rest[n:]
 	}
 	return items, nil
 }

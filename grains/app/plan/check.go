@@ -57,6 +57,13 @@ func (e *Event) CheckStored(text string, routing *Event) *FieldError {
 
 // Check reads a new event strictly.
 func (e *Event) Check(text string, now time.Time) (Row, *FieldError) {
+	return e.check(text, now, false)
+}
+
+// CheckRedacted is [Event.Check] for an event from which an erasure may have removed required fields.
+func (e *Event) CheckRedacted(text string, now time.Time) (Row, *FieldError) { return e.check(text, now, true) }
+
+func (e *Event) check(text string, now time.Time, redacted bool) (Row, *FieldError) {
 	if fault := e.CheckStored(text, e); fault != nil {
 		return nil, fault
 	}
@@ -96,7 +103,7 @@ func (e *Event) Check(text string, now time.Time) (Row, *FieldError) {
 	if fault := e.checkEnvelope(object, row); fault != nil {
 		return nil, fault
 	}
-	if fault := e.checkPresence(object, row); fault != nil {
+	if fault := e.checkPresence(object, row); fault != nil && !redacted {
 		return nil, fault
 	}
 	var buffer keyBuffer

@@ -22,7 +22,7 @@ const AllowsCreator = 6
 var subscriptionKind = grains.Kind[*brokerv1.Subscription]{
 	Name: SubscriptionKind, Version: 6, Doc: "the cursors and leases of a durable subscription",
 	SnapshotEvery: 256,
-	Handlers:      subscriptionHandlers(configureV4),
+	Handlers:      append(subscriptionHandlers(configureV4), on(state.reread)),
 	Earlier: []grains.Logic[*brokerv1.Subscription]{
 		{Version: 1, Handlers: subscriptionHandlers(configure)}, {Version: 2, Handlers: subscriptionHandlers(configure)},
 		{Version: 3, Handlers: subscriptionHandlers(configure)}, {Version: 4, Handlers: subscriptionHandlers(configureV4)},
@@ -237,4 +237,10 @@ func (s state) pause(_ *grains.Turn, e *brokerv1.Pause) *brokerv1.Result {
 func (s state) resume(*grains.Turn, *brokerv1.Resume) *brokerv1.Result {
 	s.Paused = ""
 	return nil
+}
+
+// reread replies with its seq, which is above the ids of the leases that were granted before.
+func (s state) reread(t *grains.Turn, _ *brokerv1.Reread) *brokerv1.Result {
+	s.LastAckId++
+	return &brokerv1.Result{Id: t.Seq()}
 }

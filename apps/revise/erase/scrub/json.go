@@ -17,6 +17,8 @@ type jsonEditor struct {
 	nulls bool
 	// rename may be nil.
 	rename func(name string) string
+	// replace may be nil. It gets each value first, and returns its new JSON, or "" to leave it to the others.
+	replace func(path []string, value gjson.Result) string
 }
 
 // edit returns the text itself if nothing changes.
@@ -33,6 +35,11 @@ func (j jsonEditor) edit(text string) string {
 
 // value returns "" for a removed value.
 func (j jsonEditor) value(path []string, v gjson.Result) (raw string, changed bool) {
+	if j.replace != nil {
+		if raw := j.replace(path, v); raw != "" {
+			return raw, raw != v.Raw
+		}
+	}
 	if v.Type != gjson.JSON {
 		if v.Type != gjson.Null && j.removes(path, v) {
 			return "", true
@@ -72,6 +79,13 @@ func EachValue(text string, visit func(path []string, value gjson.Result)) {
 	jsonEditor{removes: func(path []string, value gjson.Result) bool {
 		visit(path, value)
 		return false
+	}}.edit(text)
+}
+
+// WithoutTexts returns a JSON text with null for each string that erases selects.
+func WithoutTexts(text string, erases func(string) bool) string {
+	return jsonEditor{nulls: true, removes: func(_ []string, value gjson.Result) bool {
+		return value.Type == gjson.String && erases(value.Str)
 	}}.edit(text)
 }
 

@@ -88,6 +88,8 @@ func (e *edit) message(m protoreflect.Message) {
 		e.incidents(v)
 	case *appv1.ActorMessage:
 		e.published(v)
+	default:
+		e.messaging(v)
 	}
 	m.Range(func(field protoreflect.FieldDescriptor, value protoreflect.Value) bool {
 		treat := treatments[field.FullName()]

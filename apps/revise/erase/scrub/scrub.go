@@ -34,6 +34,8 @@ const Erased = "[erased]"
 type Scrubber struct {
 	// Count, if set, returns what the event in an owner's record has counted, before it loses its first key.
 	Count func(*entry.Record) (*pb.Redacted, error)
+	// Topics describes those that have the app's data, by the prefix of their grains' keys.
+	Topics map[string]*Topic
 
 	scope   *pb.Scope
 	catalog *grains.Catalog
@@ -98,6 +100,8 @@ type Findings struct {
 	Keyed, Named bool
 	// InEvents has the scope's texts that its events had, even as numbers, and InSamples those that its series had.
 	InEvents, InSamples []string
+	// Opaque names the topics of the messages that have the scope, and cannot be edited.
+	Opaque []string
 }
 
 // edit is the work on one record or state.
@@ -110,7 +114,9 @@ type edit struct {
 	linked bool
 	// gone is set by a message that must not be delivered at all.
 	gone bool
-	err  error
+	// topic is where the messages in a payload are, or are sent. It may be nil.
+	topic *Topic
+	err   error
 }
 
 // Record edits one record, or the chunks of one snapshot. It does not modify the bytes that they refer to.
@@ -142,7 +148,7 @@ func (s *Scrubber) State(grain grains.Ref, state []byte) ([]byte, Findings, erro
 }
 
 func (s *Scrubber) newEdit(kind, key string) *edit {
-	return &edit{Scrubber: s, linked: s.actors[GrainName(kind, key)]}
+	return &edit{Scrubber: s, linked: s.actors[GrainName(kind, key)], topic: s.topicOf(kind, key)}
 }
 
 func (e *edit) state(kind string, data []byte) []byte {
@@ -192,7 +198,10 @@ func (e *edit) turn(r *entry.Record) {
 	r.Effects = slices.Clone(r.Effects)
 	for i := range r.Effects {
 		f := &r.Effects[i]
-		e.gone = e.isDeleted(f.Kind, string(f.Key))
+		e.gone = e.isDeleted(f.Kind, string(f.Key)) || e.isForwarded(r, f)
+		if f.Type == entry.Send {
+			e.topic = e.topicOf(f.Kind, string(f.Key))
+		}
 		if f.Payload = e.encoded(f.Event, f.Payload); e.gone {
 			*f = entry.DroppedEffect()
 		}

@@ -2128,6 +2128,44 @@ func (*Resume) Descriptor() ([]byte, []int) {
 	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{26}
 }
 
+// Reread makes a feed drop the messages that it has read ahead, because an erasure has changed some. It skips an ack
+// id, so that the next Take fails.
+type Reread struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Reread) Reset() {
+	*x = Reread{}
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Reread) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Reread) ProtoMessage() {}
+
+func (x *Reread) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Reread.ProtoReflect.Descriptor instead.
+func (*Reread) Descriptor() ([]byte, []int) {
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{27}
+}
+
 // Restrict replaces the allowed consumers.
 type Restrict struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2139,7 +2177,7 @@ type Restrict struct {
 
 func (x *Restrict) Reset() {
 	*x = Restrict{}
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[27]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2151,7 +2189,7 @@ func (x *Restrict) String() string {
 func (*Restrict) ProtoMessage() {}
 
 func (x *Restrict) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[27]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2164,7 +2202,7 @@ func (x *Restrict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restrict.ProtoReflect.Descriptor instead.
 func (*Restrict) Descriptor() ([]byte, []int) {
-	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{27}
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Restrict) GetAllowedConsumers() []string {
@@ -2189,7 +2227,7 @@ type Envelope struct {
 
 func (x *Envelope) Reset() {
 	*x = Envelope{}
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[28]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2201,7 +2239,7 @@ func (x *Envelope) String() string {
 func (*Envelope) ProtoMessage() {}
 
 func (x *Envelope) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[28]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2214,7 +2252,7 @@ func (x *Envelope) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Envelope.ProtoReflect.Descriptor instead.
 func (*Envelope) Descriptor() ([]byte, []int) {
-	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{28}
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Envelope) GetGrain() string {
@@ -2251,7 +2289,7 @@ type Producer struct {
 
 func (x *Producer) Reset() {
 	*x = Producer{}
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[29]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2263,7 +2301,7 @@ func (x *Producer) String() string {
 func (*Producer) ProtoMessage() {}
 
 func (x *Producer) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[29]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2276,7 +2314,7 @@ func (x *Producer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Producer.ProtoReflect.Descriptor instead.
 func (*Producer) Descriptor() ([]byte, []int) {
-	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{29}
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Producer) GetLastSequence() uint64 {
@@ -2312,7 +2350,7 @@ type Checkpoint struct {
 
 func (x *Checkpoint) Reset() {
 	*x = Checkpoint{}
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[30]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2324,7 +2362,7 @@ func (x *Checkpoint) String() string {
 func (*Checkpoint) ProtoMessage() {}
 
 func (x *Checkpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[30]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2337,7 +2375,7 @@ func (x *Checkpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Checkpoint.ProtoReflect.Descriptor instead.
 func (*Checkpoint) Descriptor() ([]byte, []int) {
-	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{30}
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Checkpoint) GetTopicId() []byte {
@@ -2390,7 +2428,7 @@ type Advance struct {
 
 func (x *Advance) Reset() {
 	*x = Advance{}
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[31]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2402,7 +2440,7 @@ func (x *Advance) String() string {
 func (*Advance) ProtoMessage() {}
 
 func (x *Advance) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[31]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2415,7 +2453,7 @@ func (x *Advance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Advance.ProtoReflect.Descriptor instead.
 func (*Advance) Descriptor() ([]byte, []int) {
-	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{31}
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Advance) GetProduce() *Produce {
@@ -2452,7 +2490,7 @@ type Produce struct {
 
 func (x *Produce) Reset() {
 	*x = Produce{}
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[32]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2464,7 +2502,7 @@ func (x *Produce) String() string {
 func (*Produce) ProtoMessage() {}
 
 func (x *Produce) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[32]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2477,7 +2515,7 @@ func (x *Produce) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Produce.ProtoReflect.Descriptor instead.
 func (*Produce) Descriptor() ([]byte, []int) {
-	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{32}
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Produce) GetEnvelopes() []*Envelope {
@@ -2515,7 +2553,7 @@ type Forward struct {
 
 func (x *Forward) Reset() {
 	*x = Forward{}
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[33]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2527,7 +2565,7 @@ func (x *Forward) String() string {
 func (*Forward) ProtoMessage() {}
 
 func (x *Forward) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[33]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2540,7 +2578,7 @@ func (x *Forward) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forward.ProtoReflect.Descriptor instead.
 func (*Forward) Descriptor() ([]byte, []int) {
-	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{33}
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Forward) GetLease() uint64 {
@@ -2757,7 +2795,8 @@ const file_granary_broker_v1_broker_proto_rawDesc = "" +
 	"\x03Gap\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x18\n" +
 	"\athrough\x18\x02 \x01(\x04R\athrough\"\b\n" +
-	"\x06Resume\"7\n" +
+	"\x06Resume\"\b\n" +
+	"\x06Reread\"7\n" +
 	"\bRestrict\x12+\n" +
 	"\x11allowed_consumers\x18\x01 \x03(\tR\x10allowedConsumers\"N\n" +
 	"\bEnvelope\x12\x14\n" +
@@ -2806,7 +2845,7 @@ func file_granary_broker_v1_broker_proto_rawDescGZIP() []byte {
 	return file_granary_broker_v1_broker_proto_rawDescData
 }
 
-var file_granary_broker_v1_broker_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
+var file_granary_broker_v1_broker_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
 var file_granary_broker_v1_broker_proto_goTypes = []any{
 	(*Registry)(nil),        // 0: granary.broker.v1.Registry
 	(*Registration)(nil),    // 1: granary.broker.v1.Registration
@@ -2835,39 +2874,40 @@ var file_granary_broker_v1_broker_proto_goTypes = []any{
 	(*Postpone)(nil),        // 24: granary.broker.v1.Postpone
 	(*Gap)(nil),             // 25: granary.broker.v1.Gap
 	(*Resume)(nil),          // 26: granary.broker.v1.Resume
-	(*Restrict)(nil),        // 27: granary.broker.v1.Restrict
-	(*Envelope)(nil),        // 28: granary.broker.v1.Envelope
-	(*Producer)(nil),        // 29: granary.broker.v1.Producer
-	(*Checkpoint)(nil),      // 30: granary.broker.v1.Checkpoint
-	(*Advance)(nil),         // 31: granary.broker.v1.Advance
-	(*Produce)(nil),         // 32: granary.broker.v1.Produce
-	(*Forward)(nil),         // 33: granary.broker.v1.Forward
-	nil,                     // 34: granary.broker.v1.Cursor.ParkedEntry
-	nil,                     // 35: granary.broker.v1.Subscription.LastGapEntry
-	(*v1.Topic)(nil),        // 36: granary.messaging.v1.Topic
-	(*v1.Subscription)(nil), // 37: granary.messaging.v1.Subscription
+	(*Reread)(nil),          // 27: granary.broker.v1.Reread
+	(*Restrict)(nil),        // 28: granary.broker.v1.Restrict
+	(*Envelope)(nil),        // 29: granary.broker.v1.Envelope
+	(*Producer)(nil),        // 30: granary.broker.v1.Producer
+	(*Checkpoint)(nil),      // 31: granary.broker.v1.Checkpoint
+	(*Advance)(nil),         // 32: granary.broker.v1.Advance
+	(*Produce)(nil),         // 33: granary.broker.v1.Produce
+	(*Forward)(nil),         // 34: granary.broker.v1.Forward
+	nil,                     // 35: granary.broker.v1.Cursor.ParkedEntry
+	nil,                     // 36: granary.broker.v1.Subscription.LastGapEntry
+	(*v1.Topic)(nil),        // 37: granary.messaging.v1.Topic
+	(*v1.Subscription)(nil), // 38: granary.messaging.v1.Subscription
 }
 var file_granary_broker_v1_broker_proto_depIdxs = []int32{
-	36, // 0: granary.broker.v1.Registry.topics:type_name -> granary.messaging.v1.Topic
+	37, // 0: granary.broker.v1.Registry.topics:type_name -> granary.messaging.v1.Topic
 	1,  // 1: granary.broker.v1.Registry.subscriptions:type_name -> granary.broker.v1.Registration
-	37, // 2: granary.broker.v1.Register.settings:type_name -> granary.messaging.v1.Subscription
+	38, // 2: granary.broker.v1.Register.settings:type_name -> granary.messaging.v1.Subscription
 	13, // 3: granary.broker.v1.Register.start:type_name -> granary.broker.v1.Seek
-	37, // 4: granary.broker.v1.Config.settings:type_name -> granary.messaging.v1.Subscription
-	36, // 5: granary.broker.v1.Config.topic:type_name -> granary.messaging.v1.Topic
-	36, // 6: granary.broker.v1.Config.dead_letters:type_name -> granary.messaging.v1.Topic
+	38, // 4: granary.broker.v1.Config.settings:type_name -> granary.messaging.v1.Subscription
+	37, // 5: granary.broker.v1.Config.topic:type_name -> granary.messaging.v1.Topic
+	37, // 6: granary.broker.v1.Config.dead_letters:type_name -> granary.messaging.v1.Topic
 	3,  // 7: granary.broker.v1.Configure.config:type_name -> granary.broker.v1.Config
 	13, // 8: granary.broker.v1.Configure.start:type_name -> granary.broker.v1.Seek
 	10, // 9: granary.broker.v1.Result.spans:type_name -> granary.broker.v1.Span
 	6,  // 10: granary.broker.v1.Schedule.append:type_name -> granary.broker.v1.Append
 	8,  // 11: granary.broker.v1.Cursor.point:type_name -> granary.broker.v1.Point
-	34, // 12: granary.broker.v1.Cursor.parked:type_name -> granary.broker.v1.Cursor.ParkedEntry
+	35, // 12: granary.broker.v1.Cursor.parked:type_name -> granary.broker.v1.Cursor.ParkedEntry
 	8,  // 13: granary.broker.v1.Span.point:type_name -> granary.broker.v1.Point
 	3,  // 14: granary.broker.v1.Subscription.config:type_name -> granary.broker.v1.Config
 	9,  // 15: granary.broker.v1.Subscription.cursors:type_name -> granary.broker.v1.Cursor
 	10, // 16: granary.broker.v1.Subscription.window:type_name -> granary.broker.v1.Span
 	11, // 17: granary.broker.v1.Subscription.leases:type_name -> granary.broker.v1.Lease
 	11, // 18: granary.broker.v1.Subscription.active:type_name -> granary.broker.v1.Lease
-	35, // 19: granary.broker.v1.Subscription.last_gap:type_name -> granary.broker.v1.Subscription.LastGapEntry
+	36, // 19: granary.broker.v1.Subscription.last_gap:type_name -> granary.broker.v1.Subscription.LastGapEntry
 	8,  // 20: granary.broker.v1.Seek.points:type_name -> granary.broker.v1.Point
 	8,  // 21: granary.broker.v1.Scan.from:type_name -> granary.broker.v1.Point
 	8,  // 22: granary.broker.v1.Scan.to:type_name -> granary.broker.v1.Point
@@ -2880,11 +2920,11 @@ var file_granary_broker_v1_broker_proto_depIdxs = []int32{
 	9,  // 29: granary.broker.v1.Expire.from:type_name -> granary.broker.v1.Cursor
 	8,  // 30: granary.broker.v1.Expire.to:type_name -> granary.broker.v1.Point
 	8,  // 31: granary.broker.v1.Ack.stored:type_name -> granary.broker.v1.Point
-	30, // 32: granary.broker.v1.Producer.checkpoint:type_name -> granary.broker.v1.Checkpoint
-	32, // 33: granary.broker.v1.Advance.produce:type_name -> granary.broker.v1.Produce
-	30, // 34: granary.broker.v1.Advance.checkpoint:type_name -> granary.broker.v1.Checkpoint
-	28, // 35: granary.broker.v1.Produce.envelopes:type_name -> granary.broker.v1.Envelope
-	28, // 36: granary.broker.v1.Forward.envelope:type_name -> granary.broker.v1.Envelope
+	31, // 32: granary.broker.v1.Producer.checkpoint:type_name -> granary.broker.v1.Checkpoint
+	33, // 33: granary.broker.v1.Advance.produce:type_name -> granary.broker.v1.Produce
+	31, // 34: granary.broker.v1.Advance.checkpoint:type_name -> granary.broker.v1.Checkpoint
+	29, // 35: granary.broker.v1.Produce.envelopes:type_name -> granary.broker.v1.Envelope
+	29, // 36: granary.broker.v1.Forward.envelope:type_name -> granary.broker.v1.Envelope
 	8,  // 37: granary.broker.v1.Cursor.ParkedEntry.value:type_name -> granary.broker.v1.Point
 	38, // [38:38] is the sub-list for method output_type
 	38, // [38:38] is the sub-list for method input_type
@@ -2905,7 +2945,7 @@ func file_granary_broker_v1_broker_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_broker_v1_broker_proto_rawDesc), len(file_granary_broker_v1_broker_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   36,
+			NumMessages:   37,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1735,6 +1735,34 @@ func (m *Resume) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	return len(dAtA) - i, nil
 }
 
+func (m *Reread) MarshalVT() (dAtA []byte, err error) {
+	if m == nil {
+		return nil, nil
+	}
+	size := m.SizeVT()
+	dAtA = make([]byte, size)
+	n, err := m.MarshalToSizedBufferVT(dAtA[:size])
+	if err != nil {
+		return nil, err
+	}
+	return dAtA[:n], nil
+}
+
+func (m *Reread) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
+	if m == nil {
+		return 0, nil
+	}
+	i := len(dAtA)
+	_ = i
+	var l int
+	_ = l
+	if m.unknownFields != nil {
+		i -= len(m.unknownFields)
+		copy(dAtA[i:], m.unknownFields)
+	}
+	return len(dAtA) - i, nil
+}
+
 func (m *Restrict) MarshalVT() (dAtA []byte, err error) {
 	if m == nil {
 		return nil, nil
@@ -2859,6 +2887,16 @@ func (m *Gap) SizeVT() (n int) {
 }
 
 func (m *Resume) SizeVT() (n int) {
+	if m == nil {
+		return 0
+	}
+	var l int
+	_ = l
+	n += len(m.unknownFields)
+	return n
+}
+
+func (m *Reread) SizeVT() (n int) {
 	if m == nil {
 		return 0
 	}
@@ -4721,6 +4759,29 @@ func (m *Resume) UnmarshalVT(dAtA []byte) (err error) {
 	for iNdEx < l {
 		preIndex := iNdEx
 		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "Resume")
+		if err != nil {
+			return err
+		}
+		iNdEx = next
+		switch fieldNum {
+		default:
+			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
+				return err
+			}
+		}
+	}
+
+	if iNdEx > l {
+		return io.ErrUnexpectedEOF
+	}
+	return nil
+}
+func (m *Reread) UnmarshalVT(dAtA []byte) (err error) {
+	l := len(dAtA)
+	iNdEx := 0
+	for iNdEx < l {
+		preIndex := iNdEx
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "Reread")
 		if err != nil {
 			return err
 		}
@@ -6832,6 +6893,29 @@ func (m *Resume) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 	for iNdEx < l {
 		preIndex := iNdEx
 		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "Resume")
+		if err != nil {
+			return err
+		}
+		iNdEx = next
+		switch fieldNum {
+		default:
+			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
+				return err
+			}
+		}
+	}
+
+	if iNdEx > l {
+		return io.ErrUnexpectedEOF
+	}
+	return nil
+}
+func (m *Reread) UnmarshalVTUnsafe(dAtA []byte) (err error) {
+	l := len(dAtA)
+	iNdEx := 0
+	for iNdEx < l {
+		preIndex := iNdEx
+		fieldNum, _, next, err := decode.Tag(dAtA, iNdEx, "Reread")
 		if err != nil {
 			return err
 		}

@@ -1582,7 +1582,9 @@ type Message struct {
 	// Marks the key as deleted.
 	Tombstone bool `protobuf:"varint,10,opt,name=tombstone,proto3" json:"tombstone,omitempty"`
 	// On request: an object for a typed message, or a string for a UTF-8 payload.
-	Json          *structpb.Value `protobuf:"bytes,11,opt,name=json,proto3" json:"json,omitempty"`
+	Json *structpb.Value `protobuf:"bytes,11,opt,name=json,proto3" json:"json,omitempty"`
+	// An erasure has removed a key or values from this message of a topic.
+	Redacted      bool `protobuf:"varint,12,opt,name=redacted,proto3" json:"redacted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1692,6 +1694,13 @@ func (x *Message) GetJson() *structpb.Value {
 		return x.Json
 	}
 	return nil
+}
+
+func (x *Message) GetRedacted() bool {
+	if x != nil {
+		return x.Redacted
+	}
+	return false
 }
 
 // AckRequest acknowledges messages of one lease.
@@ -2321,7 +2330,7 @@ const file_granary_messaging_v1_subscription_proto_rawDesc = "" +
 	"\bmessages\x18\x01 \x03(\v2\x1d.granary.messaging.v1.MessageR\bmessages\x12\x14\n" +
 	"\x05lease\x18\x02 \x01(\x04R\x05lease\x12@\n" +
 	"\x0elease_duration\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\rleaseDuration\x12\x18\n" +
-	"\aordered\x18\x04 \x01(\bR\aordered\"\x96\x03\n" +
+	"\aordered\x18\x04 \x01(\bR\aordered\"\xb2\x03\n" +
 	"\aMessage\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x15\n" +
 	"\x06ack_id\x18\x02 \x01(\x04R\x05ackId\x12\x10\n" +
@@ -2334,7 +2343,8 @@ const file_granary_messaging_v1_subscription_proto_rawDesc = "" +
 	"\aattempt\x18\t \x01(\rR\aattempt\x12\x1c\n" +
 	"\ttombstone\x18\n" +
 	" \x01(\bR\ttombstone\x12*\n" +
-	"\x04json\x18\v \x01(\v2\x16.google.protobuf.ValueR\x04json\x1a:\n" +
+	"\x04json\x18\v \x01(\v2\x16.google.protobuf.ValueR\x04json\x12\x1a\n" +
+	"\bredacted\x18\f \x01(\bR\bredacted\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"_\n" +

@@ -1220,6 +1220,12 @@ func (m *Message) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Redacted {
+		i--
+		dAtA[i] = 1
+		i--
+		dAtA[i] = 0x60
+	}
 	if m.Json != nil {
 		size, err := (*structpb.Value)(m.Json).MarshalToSizedBufferVT(dAtA[:i])
 		if err != nil {
@@ -2302,6 +2308,9 @@ func (m *Message) SizeVT() (n int) {
 	if m.Json != nil {
 		l = (*structpb.Value)(m.Json).SizeVT()
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if m.Redacted {
+		n += 2
 	}
 	n += len(m.unknownFields)
 	return n
@@ -3634,6 +3643,14 @@ func (m *Message) UnmarshalVT(dAtA []byte) (err error) {
 				return err
 			}
 			iNdEx = postIndex
+		case 12:
+			var v int
+			var varint uint64
+			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Redacted"); err != nil {
+				return err
+			}
+			v = int(varint)
+			m.Redacted = bool(v != 0)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
