@@ -74,10 +74,6 @@ func (c *sqlClient) queryForSync(ctx context.Context, statement string, add func
 }
 
 func (c *sqlClient) reportSync(target string, r export.SyncReport) error {
-	for _, entity := range r.KeptKeysOf {
-		fmt.Fprintf(c.Err, "warning: expired rows of other owners still name a deleted %s; if that is a person, "+
-			"repeat the deletion with --with-owners and sync again\n", entity)
-	}
 	result := exportResult(target, r.Bytes, r.Rows, r.Columns)
 	if r.Missed != nil {
 		result["missed"] = r.Missed

@@ -50,8 +50,6 @@ type SyncReport struct {
 	Renamed map[string]string
 	// IncompleteRows counts the written rows with incomplete values.
 	IncompleteRows int64
-	// KeptKeysOf names the entities whose newly deleted keys are still in expired rows, because they may be no people.
-	KeptKeysOf []string
 	// Missed is set if rows may have expired before any run could copy them.
 	Missed *Period
 }
@@ -86,7 +84,7 @@ type syncRun struct {
 	days      map[string]*syncDay // by the name of the file
 	moved     movedRows
 	retracted retractedLabels
-	people    people
+	erasures  erasures
 	// schemaFile is that of an empty copy, or nil.
 	schemaFile *syncedFile
 	report     SyncReport
@@ -140,7 +138,7 @@ func (r *syncRun) run(ctx context.Context, table *sqlv1.DescribeSyncResponse) er
 	if err != nil {
 		return err
 	}
-	err = r.loadPeople(ctx, table)
+	err = r.loadErasures(ctx, table)
 	if err != nil {
 		return err
 	}
@@ -242,7 +240,7 @@ func (r *syncRun) selectDays(ctx context.Context, newErasures bool) error {
 			d.merged = &mergedDay{}
 			continue
 		}
-		if !newErasures || d.file.Content.Rows == d.table.Rows {
+		if !newErasures || d.file.Content.Rows == d.table.Rows && !r.layout.restoresValues() {
 			continue
 		}
 		checked++

@@ -48,7 +48,9 @@ type manifest struct {
 	Days map[string]dayHashes `json:"days"`
 	// Scanned is when the last complete run began, or 0 if that is unknown.
 	Scanned int64 `json:"scanned,omitempty"`
-	saved   []byte
+	// LostKeys has, by row id, the hashes under which the keys that a row has lost would be erased as a person's.
+	LostKeys map[string][]string `json:"lostKeys,omitempty"`
+	saved    []byte
 }
 
 // dayHashes says that a merge with some rows of the table gave some rows in the file.

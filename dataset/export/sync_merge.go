@@ -38,7 +38,7 @@ type merger struct {
 	// byID has records of a row id, an origin, and the row unless its day needs no merge.
 	byID extsort.Sorter
 	out  *extsort.Sorter
-	// keyChecker asks about the keys that expired rows name.
+	// keyChecker asks about the keys and texts that only the copy has.
 	checker, keyChecker *removalChecker
 	missing             MissingRowsError
 	buffer              extsort.Record
@@ -173,17 +173,17 @@ func (m *merger) joinNext(ctx context.Context, old *copiedRow, record extsort.Re
 		return nil, m.emit(row, false)
 	}
 	m.layout.restore(row, old.Row)
-	return nil, m.emit(row, old.moved || !m.layout.sameDay(row, old.Row))
+	return nil, m.addRestored(ctx, &copiedRow{row, old.moved || !m.layout.sameDay(row, old.Row)}, old.Row)
 }
 
 // addUnmatched decides whether to keep a row that the table no longer has.
 func (m *merger) addUnmatched(ctx context.Context, old *copiedRow) error {
 	row := old.Row
-	return m.checker.add(ctx, []string{m.idOf(row)}, rowBytes(row), func(removed []bool) error {
-		if !removed[0] && m.manifest.mayHaveExpired(m.idOf(row)) {
+	return m.checker.add(ctx, []string{m.idOf(row)}, rowBytes(row), func(removed map[string]bool) error {
+		if !removed[m.idOf(row)] && m.manifest.mayHaveExpired(m.idOf(row)) {
 			return m.addExpired(ctx, old)
 		}
-		if removed[0] || m.Force {
+		if removed[m.idOf(row)] || m.Force {
 			m.report.RemovedRows++
 			return nil
 		}
@@ -250,19 +250,13 @@ func (r *syncRun) newChecker(onlyErased bool) *removalChecker {
 		ErasedFrom: r.manifest.LastErasure, OnlyErased: onlyErased}}
 }
 
-// add calls done by the next flush, with a result for each id. size is the memory that done holds.
-func (c *removalChecker) add(ctx context.Context, ids []string, size int, done func(removed []bool) error) error {
+// add calls done by the next flush, with the removed ids. size is the memory that done holds.
+func (c *removalChecker) add(ctx context.Context, ids []string, size int, done func(map[string]bool) error) error {
 	if len(ids) == 0 {
 		return done(nil)
 	}
 	c.request.Rows = append(c.request.Rows, ids...)
-	c.callbacks = append(c.callbacks, func(isRemoved map[string]bool) error {
-		removed := make([]bool, len(ids))
-		for i, id := range ids {
-			removed[i] = isRemoved[id]
-		}
-		return done(removed)
-	})
+	c.callbacks = append(c.callbacks, done)
 	for _, id := range ids {
 		c.idBytes += len(id)
 	}

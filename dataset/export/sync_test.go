@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/granary-dev/granary/grains/app"
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/grains/app/spec"
 	"github.com/granary-dev/granary/internal/sqlvalue"
@@ -241,9 +242,6 @@ func TestSyncRemovesTheExpiredRowsOfAnErasedPerson(t *testing.T) {
 	f.expire(other)
 	f.sync()
 	f.erase("user/ada%20%C3%A9")
-	if got := f.sync().KeptKeysOf; !slices.Equal(got, []string{"user"}) || f.sync().KeptKeysOf != nil {
-		t.Errorf("got %q, want one report of a deleted user", got)
-	}
 	f.erase("user/ada%20%C3%A9%00person")
 	f.expect(0, "n", "n=2, n=3")
 	later := add(4, "ada é")
@@ -251,6 +249,53 @@ func TestSyncRemovesTheExpiredRowsOfAnErasedPerson(t *testing.T) {
 	f.expire(kept)
 	f.expire(later)
 	f.expect(0, "n", "n=2, n=4")
+}
+
+func TestSyncRemovesErasedKeysAndTextsFromWhatOnlyTheCopyHas(t *testing.T) {
+	const textType = sqlv1.ColumnType_COLUMN_TYPE_TEXT
+	f := newFakeTable(t)
+	declared, _, err := spec.CheckWith("{app: a, events: {e: {fields: {user: string, item: string, note: string}}}, "+
+		"entities: {user: {key: user, features: {n: {count: e}}}, taste: {key: [user, item], features: {n: {count: e}}}}}",
+		nil, nil)
+	must(t, err)
+	f.ActiveSpec = func(context.Context, string) (*appv1.Spec, error) { return declared, nil }
+	version, err := plan.Compile(plan.Resolve(&entityv1.App{}, declared, 1).Version)
+	must(t, err)
+	for i, name := range []string{"user", "item", "note"} {
+		f.described.Columns = append(f.described.Columns, &sqlv1.SyncColumn{Name: name, Type: textType,
+			Role: sqlv1.SyncRole_SYNC_ROLE_FIELD, Definition: version.Event("e").Columns[i].ID})
+	}
+	f.described.Columns = append(f.described.Columns,
+		&sqlv1.SyncColumn{Name: "buyers", Type: sqlv1.ColumnType_COLUMN_TYPE_JSON, Definition: 7},
+		&sqlv1.SyncColumn{Name: "buyer", Type: textType, Definition: 8})
+	add := func(day int, values ...string) string {
+		id := f.add(day, 1)
+		for i := 0; i < len(values); i += 2 {
+			f.rows[id][values[i]] = text(values[i+1])
+		}
+		return id
+	}
+	hers := add(1, "user", "42", "item", "hat", "note", "ada@x")
+	his := add(2, "user", "7", "item", "42", "note", "ada@x", "buyers", `["ada@x","eve@x"]`)
+	retained := add(3, "user", "7", "buyer", "ada@x")
+	add(4, "user", "7", "buyer", "eve@x")
+	f.sync()
+	f.described.Columns = f.described.Columns[:len(f.described.Columns)-1] // only the copy keeps the buyer
+	f.described.Version++
+	delete(f.rows[retained], "buyer")
+	f.expire(hers)
+	f.expire(his)
+	f.sync()
+
+	const columns = "user item note buyers buyer"
+	f.erase(fmt.Sprintf("#%016x", app.ErasedTextHash("ada@x")))
+	const others = `user=7 item=42 note=ada@x buyers=[null,"eve@x"], user=7, user=7 buyer=eve@x`
+	f.expect(2, columns, "user=42 item=hat note=ada@x, "+others)
+	f.erase("user/42") // the erasure was still running
+	f.erase("taste/42/hat")
+	f.expect(1, columns, "item=hat, "+others)
+	f.erase(fmt.Sprintf("#%016x", app.KeyHash(app.PersonKey("a/user/42"))))
+	f.expect(0, columns, others)
 }
 
 func TestSyncErasesExpiredLabelsWithTheOwnerOfTheirEvent(t *testing.T) {

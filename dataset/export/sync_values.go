@@ -70,6 +70,11 @@ func (l *layout) restore(row, old *sqlv1.Row) {
 	}
 }
 
+// restoresValues reports whether the copy of a row that the table has may have other values.
+func (l *layout) restoresValues() bool {
+	return slices.ContainsFunc(l.state.Columns, syncColumn.retired) || l.incomplete >= 0 && len(l.state.ExpiredThrough) > 0
+}
+
 // restoreFeatures keeps the values that were complete before their history expired.
 func (l *layout) restoreFeatures(row, old *sqlv1.Row) {
 	var remaining []string

@@ -79,6 +79,18 @@ func ErasureRef(app, id string) grains.Ref { return grains.Ref{Kind: ErasureKind
 // app.
 func ErasureLogKey(app string) string { return app + "/erasures" }
 
+// ErasedCopiesKey returns the key of the grain of [DeletionsKind] that tells synced copies what else an app's erasures
+// have removed. Its history has [pb.KeptEvents] with each [ErasedTextHash] and [ErasedEventHash].
+func ErasedCopiesKey(app string) string { return app + "/copies" }
+
+// ErasedTextHash stands for a text that an erasure has removed everywhere.
+func ErasedTextHash(text string) uint64 { return KeyHash("\x00text\x00" + text) }
+
+// ErasedEventHash stands for an event that was erased whole, although its owner stays.
+func ErasedEventHash(owner string, seq uint64) uint64 {
+	return KeyHash(owner + "\x00" + strconv.FormatUint(seq, 10))
+}
+
 // FirstRetractionGrain returns the grain that gets a Deletion before an app's first RetractEvent. Its history has
 // the retractions of deleted owners.
 func FirstRetractionGrain(app string) string { return DeletionsKind + "/" + RetractionsKey(app) }

@@ -81,9 +81,12 @@ func (s *Synced) FindRemoved(ctx context.Context, req *sqlv1.FindRemovedRowsRequ
 		}
 	}
 	erased, err := s.erasures(ctx, req.ErasedFrom)
+	if err == nil {
+		err = s.addErasedCopies(ctx, req, rows, erased)
+	}
 	out := &sqlv1.FindRemovedRowsResponse{}
 	for i, row := range rows {
-		if row.removed || row.time <= erased[row.ownerHash] {
+		if row.removed || row.time <= max(erased[row.ownerHash], erased[s.eventHash(row)]) {
 			out.Rows = append(out.Rows, req.Rows[i])
 		}
 	}
@@ -151,6 +154,38 @@ func (s *Synced) erasures(ctx context.Context, from int64) (map[uint64]int64, er
 		times[deletion.Hash] = max(times[deletion.Hash], record.Time)
 	}
 	return times, nil
+}
+
+func (s *Synced) eventHash(row syncedRow) uint64 {
+	return app.ErasedEventHash(row.Owner, s.recordsOf(row)[0].Seq)
+}
+
+// addErasedCopies adds the times of the erased texts and events that some rows name. An event leaves the table some
+// time after its hash was journaled, so the search for missing rows reads all.
+func (s *Synced) addErasedCopies(ctx context.Context, req *sqlv1.FindRemovedRowsRequest, rows []syncedRow,
+	times map[uint64]int64,
+) error {
+	wanted := map[uint64]bool{}
+	for _, row := range rows {
+		wanted[row.ownerHash], wanted[s.eventHash(row)] = true, true
+	}
+	g, key := s.app.Services.Locate.Grains, app.ErasedCopiesKey(s.app.name())
+	newest := actors.History{Key: key, NewestFirst: true}
+	for record, err := range g.Records(ctx, g.Table().Shard("", app.DeletionsKind, key), app.DeletionsKind, newest) {
+		if err != nil || req.OnlyErased && record.Time < req.ErasedFrom {
+			return err
+		}
+		erased := &pb.KeptEvents{}
+		if err := erased.UnmarshalVT(record.Payload); err != nil {
+			return err
+		}
+		for _, hash := range erased.Hashes {
+			if wanted[hash] {
+				times[hash] = max(times[hash], record.Time)
+			}
+		}
+	}
+	return nil
 }
 
 func (s *Synced) lastErasure(ctx context.Context) (int64, error) {

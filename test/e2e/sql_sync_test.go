@@ -219,7 +219,7 @@ func TestSQLEqualsDuckDBOnASyncedCopyWithoutAnErasedPerson(t *testing.T) {
 
 	t.Log("without --with-owners, the key may be a shop's")
 	f.run("app", "delete", "shop", "user", "7", "--yes")
-	f.expect("", "a1 b1 c1")
+	f.expect("01", "a1 b1 c1")
 	f.run("app", "delete", "shop", "user", "7", "--with-owners", "--yes")
 	f.expect("01", "b1 c1")
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"maps"
-	"math"
 	"slices"
 	"strings"
 	"time"
@@ -196,7 +195,7 @@ func sorted(all []string) []string { return slices.Compact(slices.Sorted(slices.
 // deleteGrains deletes a grain only after those that a repeated survey could not find without it.
 func (s *survey) deleteGrains(ctx context.Context) error {
 	for _, step := range []func(context.Context) error{s.saveScope, s.remember, s.confirmOwners, s.logParts,
-		s.sweepFeeds} {
+		s.sweepFeeds, s.logForCopies} {
 		if err := step(ctx); err != nil {
 			return err
 		}
@@ -221,15 +220,4 @@ func (s *survey) deleteGrains(ctx context.Context) error {
 		return err
 	}
 	return s.markPerson(ctx)
-}
-
-// markPerson lets synced copies remove the expired events that name a person, whoever owned them.
-func (s *survey) markPerson(ctx context.Context) error {
-	if !s.isPerson {
-		return nil
-	}
-	const finished = math.MaxUint64 // a marker without a seq would start a deletion
-	marker := &pb.Deletion{Hash: app.KeyHash(app.PersonKey(s.key)), Seq: finished}
-	_, err := s.Grains.CommitToAll(ctx, marker, app.DeletionsKind+"/"+s.name)
-	return err
 }
