@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"google.golang.org/grpc/codes"
 
@@ -59,6 +60,8 @@ type survey struct {
 
 	scope    *pb.Scope
 	response *appv1.DeleteEntityResponse
+	// cachedFor is how long nodes may still use their copies of the changed states.
+	cachedFor time.Duration
 	// job is nil in a preview.
 	job *job
 }

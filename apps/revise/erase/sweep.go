@@ -87,6 +87,9 @@ func (s *survey) sweep(ctx context.Context) error {
 	scrubber := scrub.New(s.scope, s.Grains.Catalog)
 	scrubber.Count = func(r *entry.Record) (*pb.Redacted, error) { return s.count(ctx, r) }
 	searches := s.searches(scrubber, copyKinds...)
+	for _, key := range s.deletedKeys() {
+		s.noteCached(key)
+	}
 	for round, before := 0, ^uint64(0); round < maxRounds && before != s.response.Records; round++ {
 		before = s.response.Records
 		for _, run := range searches {
@@ -95,7 +98,10 @@ func (s *survey) sweep(ctx context.Context) error {
 				return err
 			}
 		}
-		if err := cmp.Or(s.restartBackfill(ctx), s.drain(ctx, s.name, nil)); err != nil {
+		if s.cachedFor > 0 { // the next round finds what was copied from caches meanwhile
+			before = ^uint64(0)
+		}
+		if err := cmp.Or(s.outlastCaches(ctx), s.restartBackfill(ctx), s.drain(ctx, s.name, nil)); err != nil {
 			return err
 		}
 	}
@@ -123,6 +129,9 @@ func (s *survey) redactPage(ctx context.Context, scrubber *scrub.Scrubber, page 
 		if found.Mentioned && kind == app.EntityKind && page.Owns(&original.Record) &&
 			eventlog.JournaledRecord(&original) != nil {
 			mentions++
+		}
+		if len(found.InSamples) > 0 && kind == app.EntityKind {
+			s.noteCached(key)
 		}
 		reopened := false
 		if found.Changed && kind == review.KindName && page.Owns(&original.Record) {
