@@ -233,10 +233,12 @@ var unusedCard = object{"app": "checkout", "entity": "card", "key": "unused"}
 // expectErasureRefused checks that no redaction is journaled while a node of the previous release may have to read it.
 func (a *checkout) expectErasureRefused(n *fleet.Node) {
 	a.t.Helper()
-	testkit.SucceedsSoon(a.t, func() error {
-		_, err := call(n, appService+"DeleteEntity", unusedCard)
-		return expect(strings.Contains(fmt.Sprint(err), "UPGRADE_PENDING"), "a deletion during the upgrade: %v", err)
-	})
+	for _, method := range []string{"PreviewDeletion", "DeleteEntity"} {
+		testkit.SucceedsSoon(a.t, func() error {
+			_, err := call(n, appService+method, unusedCard)
+			return expect(strings.Contains(fmt.Sprint(err), "UPGRADE_PENDING"), "%s during the upgrade: %v", method, err)
+		})
+	}
 }
 
 // startBackfill adds a feature, and returns while its backfill has read events and is still pending. That lasts a few
