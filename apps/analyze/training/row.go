@@ -3,6 +3,7 @@ package training
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/granary-dev/granary/grains/app/aggregate"
 	"github.com/granary-dev/granary/grains/app/eval"
@@ -118,7 +119,7 @@ func (c *computation) nextRow(o order, r extsort.Record) (_ *Row, err error) {
 	row.Judgment, err = nextJudgment(&r)
 	row.History, row.Live, row.Corrected = r.NextBool(), r.NextBool(), r.NextBool()
 	row.Backfilled, row.served = []byte(r.NextText()), []byte(r.NextText())
-	row.GivenTime = r.NextInt()
+	row.GivenTime, row.Lost = r.NextInt(), strings.Fields(r.NextText())
 	row.RowLabels = nextRowLabels(&r)
 	for range r.NextInt() {
 		row.Gone = append(row.Gone, r.NextText())

@@ -17,6 +17,7 @@ import (
 	"iter"
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/granary-dev/granary/grains/app/aggregate"
 	"github.com/granary-dev/granary/grains/app/eval"
@@ -53,7 +54,7 @@ type Event struct {
 	Position int
 	// RowLabels are the false labels that its own record holds.
 	RowLabels []*pb.RowLabel
-	// Lost has its [plan.LostEntities]. A [Row] lacks them.
+	// Lost has its [plan.LostEntities].
 	Lost []string
 }
 
@@ -388,7 +389,7 @@ func (c *computation) addRow(e *parsed, waiting bool) error {
 	}
 	c.record = c.rowRecord(e.order).Int(eventPart).Bool(waiting).Text(e.Owner).Text(e.id)
 	c.record = appendJudgment(c.record, e.Judgment).Bool(e.History).Bool(e.Live).Bool(e.Corrected)
-	c.record = c.record.Text(string(e.Backfilled)).Text(string(e.served)).Int(e.GivenTime)
+	c.record = c.record.Text(string(e.Backfilled)).Text(string(e.served)).Int(e.GivenTime).Text(strings.Join(e.Lost, " "))
 	c.record = appendRowLabels(c.record, e.RowLabels).Int(int64(len(e.gone)))
 	for _, key := range e.gone {
 		c.record = c.record.Text(key)

@@ -213,6 +213,12 @@ func (s *supplier) add(ctx context.Context, row *training.Row) error {
 	mark := &pb.Mark{Arrived: row.Arrived, Seq: row.Seq, Supplied: row.Supplied,
 		Judgment: &pb.Judgment{Decision: plan.ForFeatures(row.Judgment.GetDecision()), Values: row.Supplied}}
 	event := &pb.Event{Type: row.Type, Json: row.JSON, Time: row.GivenTime, Mark: mark}
+	if len(row.Lost) > 0 { // the mark must not reach another generation of those keys
+		event.Redacted = &pb.Redacted{}
+	}
+	for _, entity := range row.Lost {
+		event.Redacted.Keys = append(event.Redacted.Keys, &pb.ErasedKey{Entity: entity})
+	}
 	stored := s.app.Read(event, row.Arrived)
 	// A value from a list is kept even without a sample, because a later row could give it one.
 	if len(stored.Deliveries(0)) == 0 && !slices.ContainsFunc(s.series, (*plan.Aggregated).ReadsList) {
