@@ -80,6 +80,7 @@ var ReasonHints = map[string]string{
 	"VERSION_CONFLICT":      "see what changed with: granary app history APP",
 	"KEYS_LISTED":           "list the keys with: granary app lists APP",
 	"KEY_CHANGING":          "see the backfill's progress with: granary app show APP",
+	"ERASURE_INCOMPLETE":    "the same command with --dry-run shows what still keeps the key",
 	"UNKNOWN_EVENT":         appHint,
 	"UNKNOWN_ENTITY":        appHint,
 	"UNKNOWN_LIST":          appHint,

@@ -152,7 +152,8 @@ func TestDeletionFailsWhileAnActorHasTheKey(t *testing.T) {
 
 	s.run(erase+" --yes", "", obstacle)
 	s.run("app get site user ada -o json", "", `"n":0`)
-	s.run(erase+" --yes", "", "reason: ERASURE_INCOMPLETE exit 1")
+	s.run(erase+" --yes", "", "reason: ERASURE_INCOMPLETE next: the same command with --dry-run shows what still keeps "+
+		"the key exit 1")
 	s.run("app actor site cart/b1", "", "ada")
 
 	s.run("app call site cart/b1 forget", "", "exit 0")
