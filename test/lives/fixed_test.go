@@ -32,6 +32,7 @@ var fixedLives = []struct {
 	{"an app whose actor takes events has a backtest", 20, "erasure/", 0x20c2f9a0},
 	{"a gain has its known labels, and leaves out stopped payments", 12, "time/,actors/,erasure/", 0xbe923ae2},
 	{"erasure takes the news of a retracted payment that has a later label", 527472460, "erasure/", 0xa1bfa59a},
+	{"a change of key does not bring back an erased key's events", 4, "", 0xa641e011},
 }
 
 func checksumOf(story []step) uint32 { return crc32.ChecksumIEEE([]byte(format(story))) }

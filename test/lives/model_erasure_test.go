@@ -1,6 +1,9 @@
 package lives
 
-import "slices"
+import (
+	"slices"
+	"strings"
+)
 
 // Erasure is a request to delete a key.
 type Erasure struct {
@@ -72,6 +75,26 @@ func (r *Record) lose(a *App, e Erasure, now Tick) (lost bool) {
 		}
 	}
 	return lost
+}
+
+// MayTakeEqualText reports whether an event with a key has an equal text in a member that is no key, and nobody else's
+// event has that text. An erasure then takes it for a copy of the key, which the model does not track.
+func (m *Model) MayTakeEqualText(a *App, e Erasure) (found bool) {
+	rekeyed := a.Rekeyed[e.Entity]
+	for _, r := range m.Select(func(r *Record) bool { return r.Erased == 0 && !e.takesWhole(r) }) {
+		for field, key := range r.Keys {
+			entity := strings.Replace(field, "recipient", "card", 1)
+			if key != e.Key || entity == e.Entity || r.lost[KeyField(field, rekeyed)] != 0 || field == "shop" && rekeyed {
+				continue
+			}
+			isKey := field != "shop" && a.Rekeyed[entity] == rekeyed && (field != "recipient" || a.Roles)
+			if isKey || !slices.Contains(r.keysOf(e.Entity), key) {
+				return false
+			}
+			found = true
+		}
+	}
+	return found
 }
 
 // Member returns the key in a field of a stored event, in one of its spellings.

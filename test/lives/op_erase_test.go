@@ -45,7 +45,7 @@ func (g *generator) addErasure(e model.Erasure) {
 }
 
 func (r *run) erase(e model.Erasure) {
-	if r.anyVersion(1, misfilesCharges) {
+	if r.anyVersion(1, misfilesCharges) || r.model.MayTakeEqualText(r.app(), e) {
 		return
 	}
 	r.settleEntities()
