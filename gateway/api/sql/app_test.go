@@ -225,7 +225,10 @@ func TestEventTables(t *testing.T) {
 
 	f.must(f.DeleteEntity(t.Context(), &appv1.DeleteEntityRequest{App: "pay", Entity: "shop", Key: "7"}))
 	f.Send("payment", payment(5, 2*time.Hour, "ada", 7, 1), payment(6, 3*time.Hour, "ada", 7, 1))
-	f.expect("SELECT id, shop_sales FROM pay_payment_features WHERE shop = 7", "1 NULL; 3 NULL; 5 0; 6 1")
+	f.expect("SELECT id, shop_sales FROM pay_payment_features WHERE shop = 7", "5 0; 6 1")
+	f.expect("SELECT id, shop, _json ->> 'shop' FROM pay_payment WHERE card = 'ada' ORDER BY id",
+		"1 NULL NULL; 2 8 8; 3 NULL NULL; 5 7 7; 6 7 7")
+	f.expect("SELECT id, card_spend, shop_sales FROM pay_payment_features WHERE id IN (1, 3)", "1 0 NULL; 3 120 NULL")
 }
 
 func TestTablesFollowVersions(t *testing.T) {
