@@ -158,7 +158,7 @@ func TestDeletionFailsWhileAnActorHasTheKey(t *testing.T) {
 
 	s.run("app call site cart/b1 forget", "", "exit 0")
 	s.run(erase+" --yes", "", "exit 0")
-	if history := s.run("history granary.actor/site/cart/b1 -o json", "", "forget"); strings.Contains(history, "ada") {
+	if history := s.run("grain history granary.actor/site/cart/b1 -o json", "", "forget"); strings.Contains(history, "ada") {
 		t.Errorf("the actor's history has the key:\n%s", history)
 	}
 }
