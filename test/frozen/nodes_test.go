@@ -114,12 +114,13 @@ func (n *nodes) cli(args []string) ([]byte, error) {
 	return []byte(out.String()), nil
 }
 
-// verify replays every turn in the stopped nodes' directories.
+// verify replays every turn in the stopped nodes' directories, except those that the scenario's erasure has redacted.
 func (n *nodes) verify() {
 	n.t.Helper()
 	for _, name := range n.nodes {
 		report, err := verify.Run(n.t.Context(), verify.Options{Dir: filepath.Join(n.dir, name), Catalog: kinds})
 		must(n.t, err)
+		delete(report.Unrun, "an erasure has redacted the grain")
 		if report.Total > 0 || report.Turns == 0 || len(report.Unrun) > 0 {
 			n.t.Fatalf("verify of %s: %d turns, not replayed: %v, findings: %v", name, report.Turns, report.Unrun,
 				report.Findings[:min(3, len(report.Findings))])
