@@ -25,7 +25,7 @@ const maxRounds = 4
 
 // copyKinds have the records that may copy an event or its values, apart from actors.
 var copyKinds = []string{app.EntityKind, app.CaseKind, review.KindName, app.CombinerKind, app.BackfillKind,
-	app.TimerKind, app.TimerQueueKind, app.TallyKind}
+	app.TimerKind, app.TimerQueueKind, app.TallyKind, app.LearnerKind}
 
 var timeMethod = shardcall.NewRead("granary.entity.v1/JournalTime", shardcall.JSON,
 	func(s *actors.Shard, _ *struct{}) (*int64, error) { return new(s.JournalTime(0)), nil })

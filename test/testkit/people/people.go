@@ -30,7 +30,7 @@ const sharedCard = `"payment_method_details":{"card":{"fingerprint":"c"}}`
 var Lives = map[string]Life{
 	"card-fraud": {Entity: "card", Steps: []string{
 		`payment {"id":"WHO-1","card":"WHO","shop":"s","device":"d","cents":5,"email":"WHO@mail"}`,
-		`payment {"id":"WHO-2","card":"WHO","shop":"WHO-club","device":"WHO-phone","cents":900000}`,
+		`payment {"id":"WHO-2","card":"WHO","shop":"club","device":"WHO-phone","cents":900000}`,
 		`chargeback {"payment":"WHO-1","card":"WHO","email":"WHO@mail"}`,
 	}},
 	"takeover": {Entity: "user", Steps: []string{
