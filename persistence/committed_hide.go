@@ -21,9 +21,11 @@ type hider struct {
 	filter Filter
 
 	erasedThrough map[string]uint64 // by grain
-	grain         []byte
-	record        entry.Record
-	builder       entry.Builder
+	// complete says that no other grain of the filter's kind awaits its erasure.
+	complete bool
+	grain    []byte
+	record   entry.Record
+	builder  entry.Builder
 }
 
 // hide replaces the records of deleted grains with placeholders, as their erasure will. Until then, readers of a kind
@@ -36,12 +38,37 @@ func hide(db pebble.Reader, shard uint64, filter Filter, entries []*entry.Reader
 		return err
 	}
 	h := hider{db: db, shard: shard, filter: filter, erasedThrough: map[string]uint64{}}
+	if err := h.preload(entries); err != nil {
+		return err
+	}
 	for _, r := range entries {
 		if err := h.hideIn(r); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// preload reads the pending erasures of the filter's kind at once, which saves a lookup for each grain. It gives up if
+// there are more of them than the entries are likely to have records.
+func (h *hider) preload(entries []*entry.Reader) error {
+	const recordBytes = 128
+	if h.filter.Kind == "" {
+		return nil
+	}
+	limit, prefix := 0, AppendGrain(nil, "", h.filter.Kind, "")
+	for _, r := range entries {
+		limit += r.Size() / recordBytes
+	}
+	h.complete = true
+	return scan(h.db, erasureGrainKey(h.shard, prefix), func(key, v []byte) (err error) {
+		if len(h.erasedThrough) > limit {
+			h.complete = false
+			return errStop
+		}
+		h.erasedThrough[string(prefix)+string(key)], _, err = decodeErasure(v)
+		return err
+	})
 }
 
 // hasErasures reports whether a grain of a kind, or of any kind for "", awaits its erasure.
@@ -120,7 +147,7 @@ func (h *hider) hides(index uint64, r *entry.Record) (_ bool, err error) {
 	}
 	h.grain = AppendGrain(h.grain[:0], r.Tenant, r.Kind, r.Key)
 	through, known := h.erasedThrough[string(h.grain)]
-	if !known {
+	if !known && !h.complete {
 		through, err = erasedThrough(h.db, h.shard, h.grain)
 		h.erasedThrough[string(h.grain)] = through
 	}

@@ -151,6 +151,10 @@ func newestErasure(r pebble.Reader, shard uint64, grain []byte) (through, at uin
 	if err != nil || v == nil {
 		return 0, 0, err
 	}
+	return decodeErasure(v)
+}
+
+func decodeErasure(v []byte) (through, at uint64, _ error) {
 	f := values{buf: v}
 	if through, at = f.uv(), f.uv(); f.bad {
 		return 0, 0, fmt.Errorf("erasure: %w", entry.ErrCorrupt)

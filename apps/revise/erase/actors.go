@@ -8,6 +8,7 @@ import (
 
 	"github.com/granary-dev/granary/apps/revise/erase/scrub"
 	"github.com/granary-dev/granary/apps/stored/eventlog"
+	"github.com/granary-dev/granary/cluster/history/scan"
 	"github.com/granary-dev/granary/cluster/history/search"
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/grains"
@@ -19,6 +20,21 @@ import (
 // An actor is linked to the key if it has received or sent one of its events, has had the key in a member with the name
 // of its field, or has got it from a linked actor. An erasure redacts the history of such an actor, but never changes a
 // state: one that has the key is an obstacle, and its actor is left as it is.
+
+var actorKinds = []string{app.OutboxKind, app.ActorKind, app.OutletKind}
+
+// hasActors reports whether the app has any grain of those kinds. Otherwise their history needs no search.
+func (s *survey) hasActors(ctx context.Context) (bool, error) {
+	for _, kind := range actorKinds {
+		req := scan.Request{Source: scan.States, Name: kind, Keys: scan.Prefix(s.name + "/"), Project: true}
+		for page, err := range scan.Serial(s.Grains.Caller).Pages(ctx, req) {
+			if err != nil || len(page.Rows) > 0 {
+				return err == nil, err
+			}
+		}
+	}
+	return false, nil
+}
 
 // linkActors takes an event of the key.
 func (s *survey) linkActors(event *eventlog.Event) {
@@ -51,6 +67,9 @@ func (s *survey) findOwnActors(ctx context.Context) error {
 
 // checkActors completes the linked actors, and returns the obstacles among all actors with their outboxes.
 func (s *survey) checkActors(ctx context.Context) (obstacles map[string]bool, _ error) {
+	if found, err := s.hasActors(ctx); !found {
+		return nil, err
+	}
 	candidates, err := s.findLinks(ctx)
 	if err != nil {
 		return nil, err
@@ -109,6 +128,9 @@ func (s *survey) findLinks(ctx context.Context) ([]string, error) {
 
 // sweepActors redacts the actors, their waiting requests and their messages.
 func (s *survey) sweepActors(ctx context.Context) error {
+	if found, err := s.hasActors(ctx); !found {
+		return err
+	}
 	obstacles, err := s.checkActors(ctx)
 	if err == nil {
 		err = s.saveScope(ctx) // the redactions remove what has linked them
@@ -117,7 +139,7 @@ func (s *survey) sweepActors(ctx context.Context) error {
 		return err
 	}
 	scrubber := scrub.New(s.scope, s.Grains.Catalog)
-	for _, run := range s.searches(scrubber, app.OutboxKind, app.ActorKind, app.OutletKind) {
+	for _, run := range s.searches(scrubber, actorKinds...) {
 		err := s.runSearch(ctx, run, func(page *search.Page) error {
 			if err := s.deleteOutboxes(ctx, scrubber, page); err != nil {
 				return err

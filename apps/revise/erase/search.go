@@ -42,7 +42,8 @@ func (s *survey) search(ctx context.Context, types map[string][]*plan.Reference,
 		if len(types) == 0 {
 			return
 		}
-		for page, err := range scan.Serial(s.Grains.Caller).Pages(ctx, req) {
+		shards := &scan.Cluster{Catalog: s.Grains.Catalog, Router: s.Grains.Router, Now: s.Apps.Now}
+		for page, err := range shards.Pages(ctx, req) {
 			if err != nil {
 				yield(nil, err)
 				return

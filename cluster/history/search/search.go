@@ -70,7 +70,8 @@ func (p *page) read(ctx context.Context) error {
 }
 
 func (p *page) addEntry(e *entry.Reader) error {
-	if e.Size() < chunkedBytes && !p.matcher.matches(e.Data()) {
+	matches := p.matcher.matches(e.Data())
+	if !matches && e.Size() < chunkedBytes {
 		return nil
 	}
 	var whole []entry.Placed // one record, or the chunks of a snapshot so far
@@ -78,7 +79,7 @@ func (p *page) addEntry(e *entry.Reader) error {
 		if err != nil {
 			return err
 		}
-		if !p.wants(r) {
+		if !matches && r.Snapshot.Chunks < 2 || !p.wants(r) {
 			continue
 		}
 		kept := entry.Placed{Index: e.Header.Index, Record: *r}
