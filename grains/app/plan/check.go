@@ -61,7 +61,9 @@ func (e *Event) Check(text string, now time.Time) (Row, *FieldError) {
 }
 
 // CheckRedacted is [Event.Check] for an event from which an erasure may have removed required fields.
-func (e *Event) CheckRedacted(text string, now time.Time) (Row, *FieldError) { return e.check(text, now, true) }
+func (e *Event) CheckRedacted(text string, now time.Time) (Row, *FieldError) {
+	return e.check(text, now, true)
+}
 
 func (e *Event) check(text string, now time.Time, redacted bool) (Row, *FieldError) {
 	if fault := e.CheckStored(text, e); fault != nil {
