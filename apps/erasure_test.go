@@ -526,3 +526,13 @@ func TestTimeToLiveRedactsNothing(t *testing.T) {
 		r.wantRows("SELECT device FROM a_sale WHERE card = 'bob'", "('laptop')")
 	})
 }
+
+func TestErasureNamesAFirstThatHadTheKey(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		r := newLabelRig(t, 1, strings.Replace(devices, "{last: sale.device}", "{first: sale.device}", 1))
+		r.sendApart("sale", deviceSale(1, 1, "bob", "stolen"), deviceSale(2, 2, "bob", "laptop"))
+		if res := r.wantErasure("device/stolen", false, "1 sale*"); !slices.Equal(res.Incomplete, []string{"card.device"}) {
+			t.Errorf("got %v", res)
+		}
+	})
+}

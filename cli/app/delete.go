@@ -167,7 +167,7 @@ func (d *deletion) tense(past, conditional string) string {
 func (d *deletion) describe(r *appv1.DeleteEntityResponse) string {
 	text := deletionText{d.subject() + " does not exist"}
 	if len(r.Erased)+len(r.Redacted) > 0 {
-		text[0] = d.subject() + " has no features"
+		text[0] = "found " + d.subject() + " only in the events of other owners"
 	}
 	if r.Existed {
 		text[0] = d.tense("deleted ", "would delete ") + d.subject()

@@ -158,7 +158,29 @@ func TestDeletionFailsWhileAnActorHasTheKey(t *testing.T) {
 
 	s.run("app call site cart/b1 forget", "", "exit 0")
 	s.run(erase+" --yes", "", "exit 0")
-	if history := s.run("grain history granary.actor/site/cart/b1 -o json", "", "forget"); strings.Contains(history, "ada") {
+	history := s.run("grain history granary.actor/site/cart/b1 -o json", "", "forget")
+	if strings.Contains(history, "ada") {
 		t.Errorf("the actor's history has the key:\n%s", history)
 	}
+}
+
+const copyingScript = `
+def on_order(ctx, event, decision):
+    ctx.state["basket"] = event["basket"]
+def befriend(ctx, who):
+    ctx.state["friend"] = who
+def on_line(ctx, event, decision): pass
+def on_unpaid(ctx, event, decision): pass
+`
+
+func TestDeletionTellsTheKeyFromOtherValuesOfActors(t *testing.T) {
+	s := listeningSite{t, startLimitApp(t)}
+	s.applyWith(strings.Replace(listeningApp, "wait: 1s", "wait: 1d", 1), copyingScript)
+	s.run("app send site order - --wait", `{"id":"o1","user":"4242","basket":"4242"}`, "exit 0")
+	s.run("app delete site user 4242 --with-owners --yes", "", "exit 0")
+	s.run("app actor site cart/4242 -o json", "", `"basket": "4242"`)
+	s.run("app get site basket 4242 -o json", "", `"n":1`)
+
+	s.run("app call site clerk/eve befriend -", `{"who":"adelheid"}`, "exit 0")
+	s.run("app delete site user adelheid --yes", "", "the actor clerk/eve has the key in its state")
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/app"
-	"github.com/granary-dev/granary/grains/app/kinds/actorkind"
 	"github.com/granary-dev/granary/internal/entry"
 )
 
@@ -43,24 +42,42 @@ func (s *survey) linkActors(event *eventlog.Event) {
 	}
 }
 
-// findOwnActors finds those that take their key from the field of a deleted one.
+// keyedActors returns the names, as ACTOR/KEY, of those that take their key from the field of a grain key.
+func (s *survey) keyedActors(key string) (names []string) {
+	if entity := s.entityOf(key); entity != nil && strings.HasPrefix(key, entity.Prefix) {
+		for _, actor := range s.app.Active.ActorsKeyedBy(entity) {
+			names = append(names, actor+"/"+key[len(entity.Prefix):])
+		}
+	}
+	return names
+}
+
+// actorsOf returns those of the keyed actors that exist.
+func (s *survey) actorsOf(ctx context.Context, key string) (names []string, _ error) {
+	for _, name := range s.keyedActors(key) {
+		get, err := s.Grains.StartGet(ctx, app.ActorGrain(s.name+"/"+name))()
+		if err != nil && answer.Of(err).Reason != answer.LogicMissing { // a suspended grain cannot be read
+			return nil, err
+		}
+		if err != nil || get.Seq > 0 {
+			names = append(names, name)
+		}
+	}
+	return names, nil
+}
+
+// findOwnActors adds the keyed actors of the deleted keys.
 func (s *survey) findOwnActors(ctx context.Context) error {
 	for _, key := range s.deletedKeys() {
-		entity := s.entityOf(key)
-		if entity == nil || !strings.HasPrefix(key, entity.Prefix) {
-			continue
-		}
-		for _, actor := range s.app.Active.ActorsKeyedBy(entity) {
-			grain := app.ActorGrain(actorkind.Prefix(s.name, actor) + key[len(entity.Prefix):])
+		for _, name := range s.keyedActors(key) {
+			grain := app.ActorGrain(s.name + "/" + name)
 			s.scope.Grains, s.scope.Actors = append(s.scope.Grains, grain), append(s.scope.Actors, grain)
-			get, err := s.Grains.StartGet(ctx, grain)()
-			if err != nil && answer.Of(err).Reason != answer.LogicMissing { // a suspended grain cannot be read
-				return err
-			}
-			if err != nil || get.Seq > 0 {
-				s.response.DeletedActors = appendNew(s.response.DeletedActors, actor+"/"+key[len(entity.Prefix):])
-			}
 		}
+		names, err := s.actorsOf(ctx, key)
+		if err != nil {
+			return err
+		}
+		s.response.DeletedActors = appendNew(s.response.DeletedActors, names...)
 	}
 	return nil
 }

@@ -2,6 +2,7 @@ package erase
 
 import (
 	"context"
+	"fmt"
 	"iter"
 	"maps"
 	"slices"
@@ -14,6 +15,7 @@ import (
 	"github.com/granary-dev/granary/apps/stored/entities"
 	"github.com/granary-dev/granary/apps/stored/eventlog"
 	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/spec"
 	"github.com/granary-dev/granary/grains/app/wire"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
@@ -43,7 +45,8 @@ func (s *survey) readErased(ctx context.Context) (err error) {
 	keys := slices.Concat(s.own, s.owners, s.ownerDependents, s.labelStores, s.keptGrains())
 	slices.Sort(keys)
 	for _, key := range slices.Compact(keys) {
-		texts := map[string]bool{} // of its erased events, which its rechecks and marks repeat
+		// Rechecks and marks repeat the JSON of an erased event. The mark of a shown item has its list's type and time.
+		texts := map[string]bool{}
 		for r, err := range s.records(ctx, key) {
 			if err == nil {
 				err = s.readRecord(r, texts)
@@ -67,7 +70,8 @@ func (s *survey) readRecord(r *actors.HistoryRecord, texts map[string]bool) erro
 	}
 	parent := max(event.Line.GetSeq(), event.Cause.GetParent().GetSeq())
 	isCopy := r.Event != app.EventType || event.Mark != nil
-	if !s.erases(id) && !s.found[id.Owner][parent] && (!isCopy || !texts[event.Json]) {
+	repeats := isCopy && texts[event.Json] || texts[fmt.Sprint(event.Type, event.Mark.GetArrived())]
+	if !s.erases(id) && !s.found[id.Owner][parent] && !repeats {
 		return nil
 	}
 	if !s.erased[id.Owner] {
@@ -75,7 +79,7 @@ func (s *survey) readRecord(r *actors.HistoryRecord, texts map[string]bool) erro
 		if !texts[event.Json] {
 			s.scope.Events = append(s.scope.Events, scrub.EventKey(id.Owner, event.Json))
 		}
-		texts[event.Json] = true
+		texts[event.Json], texts[fmt.Sprint(spec.ShownEvent(event.Type), r.Time)] = true, true
 	}
 	if !isCopy {
 		s.response.Erased[event.Type]++

@@ -85,7 +85,11 @@ func (s *survey) findPersonalKeys(ctx context.Context) error {
 		if s.erased[key] || s.found[key] != nil || entity == nil {
 			continue
 		}
-		personal, err := s.hasOnlyErased(ctx, key)
+		found, err := s.actorsOf(ctx, key) // nothing says whose their states are
+		personal := false
+		if len(found) == 0 && err == nil {
+			personal, err = s.hasOnlyErased(ctx, key)
+		}
 		if err != nil {
 			return err
 		}

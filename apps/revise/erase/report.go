@@ -26,7 +26,9 @@ func (s *survey) report(ctx context.Context) error {
 			continue
 		}
 		for i, f := range e.Features {
-			if e.Queries[i].Aggregate == appv1.Aggregate_AGGREGATE_FIRST && s.response.Erased[f.Event] > 0 {
+			isErased := s.response.Erased[f.Event] > 0 ||
+				s.response.Redacted[f.Event] > 0 && slices.Contains(s.scope.Names, f.Field.GetName())
+			if e.Queries[i].Aggregate == appv1.Aggregate_AGGREGATE_FIRST && isErased {
 				s.response.Incomplete = appendNew(s.response.Incomplete, e.Name+"."+f.Name)
 			}
 		}

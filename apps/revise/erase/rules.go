@@ -126,6 +126,9 @@ func (s *survey) nameKey() {
 		}
 	}
 	s.scope.OtherSeries, s.scope.OtherColumns = s.app.Unrelated(fields)
+	for _, event := range s.app.Active.Spec.Events {
+		s.scope.FieldNames = appendNew(s.scope.FieldNames, spec.Names(event.Fields)...)
+	}
 	if len(s.entity.Key) == 1 { // every object may have an id of its own
 		s.scope.Names = slices.DeleteFunc(fields, func(name string) bool { return name == "id" })
 	}

@@ -194,7 +194,7 @@ func TestErasureLeavesTheOtherMessagesOfATopic(t *testing.T) {
 	other := map[string]string{"other": "yes", "to": "ada-card@example.com"}
 	s.publish(&pb.TopicMessage{Key: "ada-card", Text: sale("s-1", "ada-card", "deli")},
 		&pb.TopicMessage{Key: "bob-card", Text: sale("s-2", "bob-card", "deli")},
-		&pb.TopicMessage{Key: "user:ada-card", Text: `{"mail": "ada-card@example.com", "n": 1}`, Headers: other},
+		&pb.TopicMessage{Key: "user:ada-card", Text: `{"mail": "ada-card@example.com", "n": "by ada-card"}`, Headers: other},
 		&pb.TopicMessage{Text: `{"card": "eve", "mail": "nada-card@example.org"}`,
 			Headers: map[string]string{"other": "yes"}},
 		&pb.TopicMessage{Text: `{"id":"s-3","card":"ada-card","shop":{}}`},
@@ -213,7 +213,8 @@ func TestErasureLeavesTheOtherMessagesOfATopic(t *testing.T) {
 	s.erase("card", "ada-card", false)
 	s.publish(retried)
 	s.wantNowhere(`"ada-card`, ":ada-card", "ada-card@example.com", "-ada-card", "\x08ada-card")
-	left := []string{sale("s-2", "bob-card", "deli"), `{"n":1}`, `{"card": "eve", "mail": "nada-card@example.org"}`,
+	left := []string{sale("s-2", "bob-card", "deli"), `{"n":"by [erased]"}`,
+		`{"card": "eve", "mail": "nada-card@example.org"}`,
 		`{"id":"s-5","card":"bob-card"}`, sale("s-8", "bob-card", "deli")}
 	s.wantTopic("t", left...)
 	s.wantTopic("feed.dead", "", `{"id":"s-5","card":"bob-card"}`) // that of the broken message has never had a key

@@ -43,12 +43,12 @@ func inBinary(data []byte, text string) bool {
 		bytes.Contains(data, append([]byte{byte(2 * len(text))}, text...))
 }
 
-// parts replaces a distinct key within a URL or a composed id.
+// parts replaces a distinct key within a URL, a composed id or a sentence.
 func (s *Scrubber) parts(text string) string {
 	if !s.isDistinct(s.scope.Key) {
 		return text
 	}
-	return replaceBetween(replaceBetween(text, s.scope.Key, separators), url.QueryEscape(s.scope.Key), separators)
+	return replaceBetween(replaceBetween(text, s.scope.Key, separators+spaces), url.QueryEscape(s.scope.Key), separators)
 }
 
 // words replaces the distinct texts in one that is no JSON.

@@ -14,7 +14,8 @@ import (
 )
 
 // Nothing says what a script's values mean: "42" may be a user, an order or a quantity. An equal text is taken for the
-// key only in linked data, or in a member with the name of the key's field.
+// key in a member with the name of the key's field, and in linked data unless the member is named like another field. A
+// distinct key that stands for nothing else in any event is taken everywhere.
 
 func (e *edit) isLinked() bool { return e.linked || e.Matched || e.Named }
 
@@ -30,6 +31,7 @@ func (e *edit) actorName(name string) string {
 }
 
 func (e *edit) isScriptText(text string) bool {
+	e.Named = e.Named || text == e.scope.Key && e.isDistinct(text)
 	keyed := e.isDeletedActor(text) || e.isLinked() && text == e.scope.Key
 	erased := keyed || e.isLinked() && e.texts[text]
 	e.Keyed, e.Changed = e.Keyed || keyed, e.Changed || erased
@@ -41,7 +43,8 @@ func (e *edit) isScriptValue(member string, value gjson.Result) bool {
 		e.Keyed, e.Named, e.Changed = true, true, true
 		return true
 	}
-	return value.Type == gjson.String && e.isScriptText(value.Str)
+	isOther := value.Str == e.scope.Key && !e.texts[value.Str] && slices.Contains(e.scope.FieldNames, member)
+	return value.Type == gjson.String && !isOther && e.isScriptText(value.Str)
 }
 
 // scriptJSON takes a value, or else the reason of a failure.

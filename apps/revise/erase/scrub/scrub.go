@@ -22,6 +22,7 @@ import (
 	"github.com/granary-dev/granary/grains/app"
 	"github.com/granary-dev/granary/grains/app/aggregate"
 	"github.com/granary-dev/granary/grains/app/kinds/actorkind"
+	"github.com/granary-dev/granary/grains/app/spec"
 	"github.com/granary-dev/granary/internal/entry"
 	actorv1 "github.com/granary-dev/granary/proto/granary/actor/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -59,7 +60,9 @@ func New(scope *pb.Scope, catalog *grains.Catalog) *Scrubber {
 		}
 	}
 	for _, r := range scope.Rules {
-		s.rules[r.Event] = append(s.rules[r.Event], r)
+		for _, event := range []string{r.Event, spec.ShownEvent(r.Event)} { // the mark of an item repeats its list
+			s.rules[event] = append(s.rules[event], r)
+		}
 	}
 	return s
 }

@@ -110,7 +110,9 @@ type Scope struct {
 	// The series of together, whose texts are keys without samples.
 	PairedSeries []uint32 `protobuf:"varint,14,rep,packed,name=paired_series,json=pairedSeries,proto3" json:"paired_series,omitempty"`
 	// Only in such an event, the grain keys that the erased events have reached.
-	Reached       []string `protobuf:"bytes,15,rep,name=reached,proto3" json:"reached,omitempty"`
+	Reached []string `protobuf:"bytes,15,rep,name=reached,proto3" json:"reached,omitempty"`
+	// The names of the app's fields. Unless it is among the names above, such a member has something else than the key.
+	FieldNames    []string `protobuf:"bytes,16,rep,name=field_names,json=fieldNames,proto3" json:"field_names,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -246,6 +248,13 @@ func (x *Scope) GetPairedSeries() []uint32 {
 func (x *Scope) GetReached() []string {
 	if x != nil {
 		return x.Reached
+	}
+	return nil
+}
+
+func (x *Scope) GetFieldNames() []string {
+	if x != nil {
+		return x.FieldNames
 	}
 	return nil
 }
@@ -623,7 +632,7 @@ const file_granary_entity_v1_erasure_proto_rawDesc = "" +
 	"\x1fgranary/entity/v1/erasure.proto\x12\x11granary.entity.v1\x1a\x18granary/app/v1/app.proto\x1a\x1egranary/entity/v1/entity.proto\"\\\n" +
 	"\aErasure\x12=\n" +
 	"\arequest\x18\x01 \x01(\v2#.granary.app.v1.DeleteEntityRequestR\arequest\x12\x12\n" +
-	"\x04hash\x18\x02 \x01(\x06R\x04hash\"\xbc\x03\n" +
+	"\x04hash\x18\x02 \x01(\x06R\x04hash\"\xdd\x03\n" +
 	"\x05Scope\x120\n" +
 	"\x05rules\x18\x01 \x03(\v2\x1a.granary.entity.v1.KeyRuleR\x05rules\x12\x14\n" +
 	"\x05texts\x18\x02 \x03(\tR\x05texts\x12\x16\n" +
@@ -640,7 +649,9 @@ const file_granary_entity_v1_erasure_proto_rawDesc = "" +
 	"\athrough\x18\f \x01(\x03R\athrough\x12\x12\n" +
 	"\x04item\x18\r \x01(\bR\x04item\x12#\n" +
 	"\rpaired_series\x18\x0e \x03(\rR\fpairedSeries\x12\x18\n" +
-	"\areached\x18\x0f \x03(\tR\areached\"m\n" +
+	"\areached\x18\x0f \x03(\tR\areached\x12\x1f\n" +
+	"\vfield_names\x18\x10 \x03(\tR\n" +
+	"fieldNames\"m\n" +
 	"\aKeyRule\x12\x14\n" +
 	"\x05event\x18\x01 \x01(\tR\x05event\x126\n" +
 	"\amembers\x18\x02 \x03(\v2\x1c.granary.entity.v1.KeyMemberR\amembers\x12\x14\n" +

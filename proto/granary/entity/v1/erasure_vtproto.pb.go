@@ -89,6 +89,17 @@ func (m *Scope) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if len(m.FieldNames) > 0 {
+		for iNdEx := len(m.FieldNames) - 1; iNdEx >= 0; iNdEx-- {
+			i -= len(m.FieldNames[iNdEx])
+			copy(dAtA[i:], m.FieldNames[iNdEx])
+			i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.FieldNames[iNdEx])))
+			i--
+			dAtA[i] = 0x1
+			i--
+			dAtA[i] = 0x82
+		}
+	}
 	if len(m.Reached) > 0 {
 		for iNdEx := len(m.Reached) - 1; iNdEx >= 0; iNdEx-- {
 			i -= len(m.Reached[iNdEx])
@@ -635,6 +646,12 @@ func (m *Scope) SizeVT() (n int) {
 			n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 		}
 	}
+	if len(m.FieldNames) > 0 {
+		for _, s := range m.FieldNames {
+			l = len(s)
+			n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
+		}
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -1009,6 +1026,13 @@ func (m *Scope) UnmarshalVT(dAtA []byte) (err error) {
 				return err
 			}
 			m.Reached = append(m.Reached, string(dAtA[iNdEx:postIndex]))
+			iNdEx = postIndex
+		case 16:
+			var postIndex int
+			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "FieldNames"); err != nil {
+				return err
+			}
+			m.FieldNames = append(m.FieldNames, string(dAtA[iNdEx:postIndex]))
 			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
