@@ -290,9 +290,9 @@ var storedEventRules = []struct {
 	under, except []string
 }{
 	{`PB\.(Routing|Recheck)\b`, "read stored events with package eventlog", nil,
-		// The kinds write the records, and the simulation's checker must not share the reader's mistakes.
-		[]string{"apps/stored/eventlog", "grains/app", "grains/app/decided", "grains/app/kinds/casekind",
-			"grains/app/kinds/entitykind", "test/sim"}},
+		// The kinds and erasures write the records, and the simulation's checker must not share the reader's mistakes.
+		[]string{"apps/stored/eventlog", "apps/revise/erase/scrub", "grains/app", "grains/app/decided",
+			"grains/app/kinds/casekind", "grains/app/kinds/entitykind", "test/sim"}},
 	{`PB\.(Event|Ranked|RetractEvent)\{\}`, "use package wire or eventlog", queries, nil},
 	{`pbwire\.(Bytes|Fixed64|Bool)\(`, "add a function to package wire", queries,
 		[]string{"cluster/history/scan/extract.go"}}, // it reads an Any

@@ -518,7 +518,7 @@ func TestErasureSparesAnEqualTextOfAnotherField(t *testing.T) {
 
 func TestTimeToLiveRedactsNothing(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		expiring := strings.NewReplacer("{key: device,", "{key: device, ttl: 1d,", "item", "shop")
+		expiring := strings.NewReplacer("{key: device,", "{key: device, ttl: 1d,", "item", "shop", "decline", "review")
 		r := newLabelRig(t, 1, expiring.Replace(devices))
 		r.sendApart("sale", deviceSale(1, 1, "bob", "laptop"))
 		r.sweepAfter(2 * day)

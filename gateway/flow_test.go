@@ -12,6 +12,7 @@ import (
 
 	"github.com/granary-dev/granary/cluster/capacity/flow"
 	"github.com/granary-dev/granary/cluster/routing/answer"
+	"github.com/granary-dev/granary/cluster/telemetry/overview"
 	"github.com/granary-dev/granary/gateway"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
@@ -22,6 +23,8 @@ type flowCluster struct {
 	gateway.Cluster
 	controller *flow.Controller
 }
+
+func (flowCluster) Leaders() []overview.Leader { return nil }
 
 func (c flowCluster) Flow() *flow.Controller { return c.controller }
 

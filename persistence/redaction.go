@@ -10,7 +10,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"github.com/granary-dev/granary/grains/app/decided"
 	"github.com/granary-dev/granary/internal/entry"
 	"github.com/granary-dev/granary/persistence/segment"
 )
@@ -155,13 +154,13 @@ func replace(r *entry.Record, with entry.Record) {
 	*r = with
 }
 
-// KeepOnlyMessages turns an expired record into a placeholder for the stream messages that outlive it.
+// KeepOnlyMessages turns an expired record into a placeholder for the stream messages that outlive it. They must
+// have their own payloads.
 func KeepOnlyMessages(r *entry.Record) {
 	for i := range r.Effects {
 		if r.Effects[i].Stream == "" {
 			r.Effects[i] = entry.DroppedEffect()
 		}
-		r.Effects[i].Payload = decided.Payload(r, &r.Effects[i])
 	}
 	*r = entry.Record{Type: entry.CompactionMark, Ordinal: r.Ordinal, Tenant: r.Tenant, Kind: r.Kind, Key: r.Key,
 		Seq: r.Seq, Time: r.Time, Effects: r.Effects}

@@ -65,7 +65,7 @@ withOwners), returnedApps, skippedErased, stillErased, unchecked.`,
 	cmd.Flags().StringVar(&at, "at", "", "restore the records up to this journal `time` (UTC), or an age such as 2h")
 	cmd.Flags().StringVar(&shared, "archive", "", "put segments in the shared archive at this `URL` instead of DIR")
 	cmd.Flags().StringArrayVar(&o.Keep, "keep", nil,
-		"do not repeat the later deletion of this `KIND/KEY`; a final * matches any rest; repeatable")
+		"do not repeat the later deletion of the grain with this `name`; a final * matches any rest; repeatable")
 	_ = cmd.MarkFlagDirname("data-dir")
 	return cmd
 }

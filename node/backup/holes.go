@@ -36,9 +36,10 @@ func (w *restoration) bridgeHoles(ctx context.Context, x persistence.Rebuild, da
 		if err != nil {
 			return nil, err
 		}
-		if rec.Type == entry.CompactionMark {
+		switch rec.Type {
+		case entry.CompactionMark:
 			rec.Reason = erasedReason
-		} else if rec.Type == entry.Replacement {
+		case entry.Replacement:
 			w.replaced[grainOf(rec)] = true
 		}
 		last = max(last, rec.Time)

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/granary-dev/granary/grains/app/decided"
 	"github.com/granary-dev/granary/internal/entry"
 	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/segment"
@@ -80,6 +81,7 @@ func (w *Rewrite) Edit(index uint64, r *entry.Record) segment.Action {
 	case kept == 0 && (expired || r.Type == entry.CompactionMark):
 		return segment.Drop
 	case expired:
+		decided.StorePayloads(r)
 		persistence.KeepOnlyMessages(r)
 		return segment.Replace
 	case dropped > 0 || replaced || marked:

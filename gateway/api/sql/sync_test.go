@@ -42,7 +42,7 @@ func TestSyncExplainsEachMissingRow(t *testing.T) {
 		&appv1.RetractEventsRequest{App: f.App, Event: "bought_label", Ids: []string{first}}))
 	check(1)
 	f.must(f.DeleteEntity(t.Context(), &appv1.DeleteEntityRequest{App: f.App, Entity: "visitor", Key: "ada"}))
-	check(15) // the click belongs to its item
+	check(16) // with the click on her list, which its item stores
 
 	for table, want := range map[string]string{"store_item": "can be synced", "none": "no such table",
 		"store_home": "not a row id"} {

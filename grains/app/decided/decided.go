@@ -40,6 +40,13 @@ func Payload(r *entry.Record, e *entry.Effect) []byte {
 	return data
 }
 
+// StorePayloads puts the derived messages into a record's effects, so that they can outlive the rest of it.
+func StorePayloads(r *entry.Record) {
+	for i := range r.Effects {
+		r.Effects[i].Payload = Payload(r, &r.Effects[i])
+	}
+}
+
 // MessageID returns the id of the decision in a record, if that is on a timer's event or one of its lines, or else "".
 // Other ids come from the record's position, but a restored cluster fires its pending timers again at new positions.
 func MessageID(r *entry.Record) string {

@@ -21,6 +21,7 @@ import (
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/app"
 	"github.com/granary-dev/granary/grains/app/aggregate"
+	"github.com/granary-dev/granary/grains/app/decided"
 	"github.com/granary-dev/granary/grains/app/kinds/actorkind"
 	"github.com/granary-dev/granary/grains/app/spec"
 	"github.com/granary-dev/granary/internal/entry"
@@ -133,6 +134,9 @@ func (s *Scrubber) record(whole []entry.Placed, linked bool) (_ Findings, err er
 		e.snapshot(whole)
 	} else {
 		e.turn(r)
+	}
+	if e.Changed { // the original may expire before it is replaced
+		decided.StorePayloads(r)
 	}
 	if e.err != nil {
 		err = fmt.Errorf("cannot decode seq %d of a grain of %s: %w", r.Seq, r.Kind, e.err)
