@@ -127,7 +127,7 @@ func TestAnAppsPolicyExpiresItsActorsHistoryAndMessages(t *testing.T) {
 	c.stopAndVerify()
 }
 
-func TestMessagesOutliveTheirActors(t *testing.T) {
+func TestMessagesOutliveTheirActorsUnlessThoseAreErased(t *testing.T) {
 	c := newAppCluster(t, 1, nil)
 	c.applyRelays("pay", "ttl: 30d")
 	for _, key := range []string{"closed", "deleted", "idle"} {
@@ -144,7 +144,7 @@ func TestMessagesOutliveTheirActors(t *testing.T) {
 	})
 	c.compact()
 	c.subscribe("late", app.ActorStream+"/pay", "")
-	c.expect(c.pullTexts("late"), `["closed" "deleted" "idle"]`)
+	c.expect(c.pullTexts("late"), `["closed" "idle"]`)
 	c.stopAndVerify()
 }
 

@@ -129,14 +129,6 @@ func (d *deletion) isKept() bool {
 	return d.kept || d.erasure == nil && d.partOf != nil && d.partOf.kept
 }
 
-// appendTo leaves out a grain that goes with an erased key, so that a list shows the people.
-func (d *deletion) appendTo(list []Erasure, e Erasure) []Erasure {
-	if d.erasure == nil && d.partOf != nil && !d.kept {
-		return list
-	}
-	return append(list, e)
-}
-
 // spares reports whether the restored node deletes an erased grain itself. Its events lead to their copies.
 func (w *restoration) spares(g grains.Ref) bool {
 	d := w.deletions[erase.Marker(g)]
@@ -169,7 +161,7 @@ func (w *restoration) repeatDeletions(ctx context.Context) (bool, error) {
 		case e.Grain == "" || d.erasure != nil && !hasApp:
 			continue
 		case d.isKept():
-			w.result.Kept = d.appendTo(w.result.Kept, e)
+			w.result.Kept = append(w.result.Kept, e)
 			continue
 		case d.erasure == nil:
 			listed[name] = append(listed[name], e.Grain)
@@ -181,7 +173,9 @@ func (w *restoration) repeatDeletions(ctx context.Context) (bool, error) {
 		if err != nil {
 			return false, err
 		}
-		w.result.Erasures = d.appendTo(w.result.Erasures, e)
+		if d.erasure != nil || d.partOf == nil { // the grains that go with an erased key would hide the people
+			w.result.Erasures = append(w.result.Erasures, e)
+		}
 	}
 	for _, all := range [][]Erasure{w.result.Erasures, w.result.Kept} {
 		slices.SortFunc(all, func(a, b Erasure) int { return strings.Compare(a.Grain, b.Grain) })

@@ -157,7 +157,8 @@ entities:
 	c.erase("user", "ada", true)
 	c.backUp()
 	const both = "[granary.entity/shop/cookie/c1 granary.entity/shop/user/ada (with owners)]"
-	wantText(t, "erasures", c.restore(backup.RestoreOptions{Backup: first.ID}).Erasures, both)
+	wantText(t, "erasures", c.restore(backup.RestoreOptions{Backup: first.ID}).Erasures,
+		"[granary.entity/shop/user/ada (with owners)]")
 	result := c.restore(backup.RestoreOptions{Backup: first.ID, Keep: []string{"granary.entity/shop/user/ada"}})
 	wantText(t, "erasures and kept", fmt.Sprint(result.Erasures, result.Kept), "[] "+both)
 }

@@ -214,7 +214,7 @@ func TestARequestOutlastsTheHistoryOfItsOutbox(t *testing.T) {
 	restored.stopAndVerify()
 }
 
-func TestOnlyAnOutletKeepsATraceOfADeletedActorsRequest(t *testing.T) {
+func TestRequestOfADeletedActorLeavesNoTrace(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	kindsWith := func(text string) (found []string) {
@@ -237,5 +237,5 @@ func TestOnlyAnOutletKeepsATraceOfADeletedActorsRequest(t *testing.T) {
 	c.awaitSends()
 	wantText(t, "requests", c.bank.requests(), `[note"confidential"]`)
 	wantText(t, "kinds with the body", kindsWith("confidential"), "[]")
-	wantText(t, "kinds with the key", kindsWith("front"), "[granary.outlet]")
+	wantText(t, "kinds with the key", kindsWith("front"), "[]")
 }

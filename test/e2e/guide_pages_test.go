@@ -25,7 +25,7 @@ func TestAnalysisPage(t *testing.T) {
 func TestErasurePage(t *testing.T) {
 	t.Parallel()
 	wantMatches(t, newShell(t).run(shellBlocks(t, "docs/guides/erasure.md")), `would also delete \S+/phone\n`,
-		`run: granary app delete --yes shop visitor family\n`, `exit code 1\n`, `kept user bob`, `logins\n +0\n`)
+		`\nerased 2 login events, 1 view event\n`, `visitor  user\nfamily   bob\n\s*$`)
 }
 
 func TestWebhooksPage(t *testing.T) {
