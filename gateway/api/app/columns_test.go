@@ -196,6 +196,7 @@ func TestAnswersAreEqualWithAndWithoutColumns(t *testing.T) {
 	c.send(true)
 	c.send(false)
 	testapp.Compact(t, c.server.Conn)
+	before := c.objects()
 	c.send(false)
 	c.compare("partly sealed")
 
@@ -208,7 +209,6 @@ func TestAnswersAreEqualWithAndWithoutColumns(t *testing.T) {
 	c.must(err)
 	c.compare("retracted, deleted and split")
 
-	before := c.objects()
 	testapp.Compact(t, c.server.Conn)
 	c.compare("erased")
 	after := c.objects()
