@@ -179,9 +179,10 @@ func (x *Projector) step() (more bool, _ error) {
 	return more, nil
 }
 
+// noteChange skips a redaction, which changes no state, and may name a grain that a split has given away.
 func (p *projections) noteChange(rec *entry.Record) {
 	for _, x := range p.projectors {
-		if x.kind.Name == rec.Kind {
+		if x.kind.Name == rec.Kind && rec.Type != entry.Redaction {
 			x.noteChange(rec.Key)
 		}
 	}
