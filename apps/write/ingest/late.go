@@ -134,7 +134,8 @@ func (r *lateReplay) attach(ctx context.Context, e lateEvent) {
 		if eval.IsLate(at, r.heads[key].Newest, t.Queries) {
 			p.Values = r.features(ctx, t, key, at)
 		}
-		if p.Values != nil && r.attempts != nil && t.HasLimit() {
+		// With a seq, the values replace only the inexact ones of the state. The owner's has the batch so far.
+		if p.Values != nil && (key == e.Key || r.attempts != nil && t.HasLimit()) {
 			p.Seq = r.heads[key].Seq
 		}
 		all, replayed = append(all, p), replayed || p.Values != nil
