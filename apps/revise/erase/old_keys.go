@@ -90,23 +90,22 @@ func (s *survey) addEqualKey(ctx context.Context, equal string) (spared bool, er
 	return false, nil
 }
 
-// findOldOwners returns the grains of retired keys and entities that store an event which a key would own today, and
-// notes such events in other grains. It has to scan, because a new key does not tell the old one.
+// findOldOwners returns the grains of retired keys and entities that store an event which a key would own today.
+// It has to scan, because a new key does not tell the old one.
 func (s *survey) findOldOwners(ctx context.Context) ([]string, error) {
 	retired := retiredPrefixes(s.app)
-	moved, err := s.movedEvents(ctx, s.active(), len(retired) > 0)
+	if len(retired) == 0 {
+		return nil, nil
+	}
+	moved, err := s.movedEvents(ctx, s.active())
 	if err != nil || len(moved) == 0 {
 		return nil, err
 	}
 	owners := map[string]bool{}
 	err = s.scanEvents(ctx, moved, func(id entities.RecordID, stored *plan.Stored) {
 		isUnder := func(prefix string) bool { return strings.HasPrefix(id.Owner, prefix) }
-		switch {
-		case id.Owner == s.key || stored.Event.OwnerKey(stored.Row, 0) != s.key:
-		case slices.ContainsFunc(retired, isUnder):
+		if id.Owner != s.key && stored.Event.OwnerKey(stored.Row, 0) == s.key && slices.ContainsFunc(retired, isUnder) {
 			owners[id.Owner] = true
-		default:
-			s.note(id)
 		}
 	})
 	return slices.Sorted(maps.Keys(owners)), err
@@ -123,9 +122,8 @@ func retiredPrefixes(a *registry.App) (prefixes []string) {
 }
 
 // movedEvents selects the types of events that an active entity owns, and that may be stored elsewhere: it has not
-// always been their first owner, or it is a later one and some grains are retired.
-func (s *survey) movedEvents(ctx context.Context, entity *plan.Entity, hasRetired bool,
-) (moved []scan.AppEvents, _ error) {
+// always been their first owner, or it is a later one.
+func (s *survey) movedEvents(ctx context.Context, entity *plan.Entity) (moved []scan.AppEvents, _ error) {
 	for _, event := range s.app.Active.Events {
 		if event.ShownBy != "" || !event.MayBeOwnedBy(entity) {
 			continue
@@ -135,7 +133,7 @@ func (s *survey) movedEvents(ctx context.Context, entity *plan.Entity, hasRetire
 			return nil, err
 		}
 		isFirst := s.app.FirstOwner(event).Entity == entity
-		if isFirst && !stored.Owner || !isFirst && hasRetired {
+		if !isFirst || !stored.Owner {
 			moved = append(moved, scan.AppEvents{App: s.name, Type: event.Name})
 		}
 	}
