@@ -4,6 +4,7 @@ const source = `
 app: nested
 events:
   payment:
+    store: all
     fields:
       card: {type: string, from: card.number, required: true}
       device: {type: string, from: [client.device, 'device\\.id']}
