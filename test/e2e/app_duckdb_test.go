@@ -58,7 +58,7 @@ var oracleFeatures = []oracleFeature{
 
 // oracleApp leaves the device's field undeclared until its entity is added.
 func oracleApp(entities ...string) string {
-	file := "app: shop\nevents:\n  payment:\n    id: id\n    time: at\n" +
+	file := "app: shop\nevents:\n  payment:\n    id: id\n    time: at\n    store: all\n" +
 		"    fields: {id: string, at: time, card: string, merchant: string, amount: double" +
 		map[bool]string{true: ", device: string"}[slices.Contains(entities, "device")] + "}\nentities:\n"
 	for _, entity := range entities {
