@@ -22,7 +22,7 @@ func (n *Node) dataDir() datadir.Dir {
 	return datadir.Dir{FS: cmp.Or(n.opts.FS, vfs.Default), Path: n.opts.DataDir}
 }
 
-// repeatErasures returns once each erasure that a restore has journaled has had one attempt.
+// repeatErasures returns once each erasure that a restore has journaled has ended or failed.
 func (n *Node) repeatErasures(ctx context.Context) error {
 	if !n.dataDir().Marked(datadir.Erasing) {
 		return nil

@@ -92,9 +92,17 @@ func (s *survey) logParts(ctx context.Context) (err error) {
 	return err
 }
 
-// FinishRestored makes one attempt at each erasure of a restored cluster, in the order of their list. It waits for
-// unavailable shards, and leaves an erasure that fails otherwise in the list.
+// FinishRestored runs the erasures of a restored cluster. Their original order is unknown, so one that fails gets a
+// second attempt: a later one may have deleted its obstacle, such as an actor with the key.
 func (s *Service) FinishRestored(ctx context.Context, progress func(string)) error {
+	if err := s.attemptAll(ctx, progress); err != nil {
+		return err
+	}
+	return s.attemptAll(ctx, progress)
+}
+
+// attemptAll waits for unavailable shards, and leaves an erasure that fails otherwise in the list.
+func (s *Service) attemptAll(ctx context.Context, progress func(string)) error {
 	persist := func(what string, attempt func() error) error {
 		for progress(what); ctx.Err() == nil; s.Grains.Clock.Wait(ctx, nil, retryRestored) {
 			err := attempt()
