@@ -201,7 +201,8 @@ func TestErasingPeopleLeavesNoMarker(t *testing.T) {
 
 	w := newTown(newSerialAppCluster(t, 3, []string{"", t.TempDir()}[random.IntN(2)]))
 	for i, who := range names[:5] {
-		if w.live(who); i == 2 {
+		w.live(who)
+		if i == 2 {
 			w.compact() // the others stay in the log
 		}
 	}

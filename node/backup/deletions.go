@@ -83,7 +83,8 @@ type deletionReader struct {
 // readDeletions adds those of a backup, and returns the restored apps that it shows as removed.
 func (w *restoration) readDeletions(ctx context.Context, m *Manifest) (removed []string, err error) {
 	r := &deletionReader{restoration: w, logged: map[string]*deletion{}}
-	if r.sameTimeline, err = w.isContinuedBy(ctx, m); err != nil {
+	r.sameTimeline, err = w.isContinuedBy(ctx, m)
+	if err != nil {
 		return nil, err
 	}
 	for _, s := range m.Shards {

@@ -104,7 +104,8 @@ func (r *redactor) add(index uint64, original entry.Record, with *entry.Record) 
 		return nil
 	}
 	r.found[string(grain)] = append(r.found[string(grain)], excerpt)
-	if r.bytes += len(excerpt); r.bytes < redactionBytes {
+	r.bytes += len(excerpt)
+	if r.bytes < redactionBytes {
 		return nil
 	}
 	return r.flush()

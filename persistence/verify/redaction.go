@@ -36,7 +36,8 @@ func (s *shard) replacementKey(at mark) []byte {
 func (s *shard) loadReplacements() {
 	s.redactions = redactions{map[mark][]byte{}, map[mark]bool{}, map[string]uint64{}}
 	s.eachKey(keyErasure, func(k []byte, c *cursor) {
-		if c.number("index of the redaction"); len(k) == 22 && k[9] == replacementsByPlace {
+		c.number("index of the redaction")
+		if len(k) == 22 && k[9] == replacementsByPlace {
 			at := mark{index: binary.BigEndian.Uint64(k[10:]), ordinal: binary.BigEndian.Uint32(k[18:])}
 			s.replacements[at] = slices.Clone(c.rest)
 		}

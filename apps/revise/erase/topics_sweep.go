@@ -29,10 +29,12 @@ type messageSweep struct {
 // newMessageSweep covers all copies, or only the topics from which the app may still get events.
 func (s *survey) newMessageSweep(ctx context.Context, onlyFeeds bool) (_ *messageSweep, err error) {
 	m := &messageSweep{survey: s}
-	if m.flows, err = s.findFlows(ctx); err != nil {
+	m.flows, err = s.findFlows(ctx)
+	if err != nil {
 		return nil, err
 	}
-	if m.scrubber, err = s.newScrubber(m.flows); err != nil {
+	m.scrubber, err = s.newScrubber(m.flows)
+	if err != nil {
 		return nil, err
 	}
 	selected := m.topicGrains(m.feedsApp, queue.TopicKind)

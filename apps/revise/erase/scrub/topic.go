@@ -139,7 +139,8 @@ func (e *edit) append(v *brokerv1.Append) {
 			continue
 		}
 		e.Changed, e.gone, e.Matched = false, false, false
-		if e.topicMessage(m); e.gone {
+		e.topicMessage(m)
+		if e.gone {
 			items[i], e.Changed, e.Matched = nil, true, true
 		}
 		m.Redacted = m.Redacted || e.Changed
