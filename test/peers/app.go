@@ -62,7 +62,7 @@ type appFeed struct {
 
 func newAppFeed(v variant) *appFeed {
 	step := 24 * time.Hour / time.Duration(dailyPayments*v.keys)
-	return &appFeed{payments: payments{seed: v.seed, cards: v.keys, step: step, small: v.small}}
+	return &appFeed{payments: payments{seed: v.seed, cards: v.keys, step: step, small: v.small, random: v.sliced}}
 }
 
 // feeds continue the sequence, with positions from 0. Single payments come without duplicates and labels.

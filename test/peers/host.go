@@ -125,26 +125,30 @@ func (h *host) await(ctx context.Context, ready func(context.Context) error) err
 	}
 }
 
+// processes returns the servers and their running children.
+func (h *host) processes() (found []procfs.ProcStat, _ error) {
+	all, err := procfs.AllProcs()
+	for _, p := range all {
+		s, err := p.Stat() // other processes may end while the list is read
+		if err == nil && (slices.Contains(h.pids, s.PID) || slices.Contains(h.pids, s.PPID)) {
+			found = append(found, s)
+		}
+	}
+	return found, err
+}
+
 // cpuSeconds returns the CPU time of the servers and their children, running or ended.
 func (h *host) cpuSeconds() (float64, error) {
-	all, err := procfs.AllProcs()
-	if err != nil {
-		return 0, err
-	}
+	processes, err := h.processes()
 	var used time.Duration
-	for _, p := range all {
-		// Other processes may end while the list is read.
-		s, err := p.Stat()
-		if err != nil || !slices.Contains(h.pids, s.PID) && !slices.Contains(h.pids, s.PPID) {
-			continue
-		}
+	for _, s := range processes {
 		// The process's CPU clock, as clock_getcpuclockid names it. The ticks in /proc are too coarse for 64 backends.
 		var t unix.Timespec
 		if unix.ClockGettime(int32(^s.PID<<3|2), &t) == nil {
 			used += time.Duration(t.Nano()) + time.Duration(s.CUTime+s.CSTime)*10*time.Millisecond
 		}
 	}
-	return used.Seconds(), nil
+	return used.Seconds(), err
 }
 
 // peakMiB returns the highest resident memory that any one server has reached.
@@ -163,20 +167,18 @@ func (h *host) peakMiB() (peak float64, err error) {
 	return peak, nil
 }
 
-// writtenBytes returns what the servers have sent to the disk, in whole pages and without their children.
+// writtenBytes returns what the servers and their children have sent to the disk, in whole pages.
 func (h *host) writtenBytes() (sum float64, _ error) {
-	for _, pid := range h.pids {
-		p, err := procfs.NewProc(pid)
+	processes, err := h.processes()
+	for _, s := range processes {
+		p, err := procfs.NewProc(s.PID)
 		if err != nil {
-			return 0, err
+			continue // it has ended, and now counts for its parent
 		}
-		counters, err := p.IO()
-		if err != nil {
-			return 0, err
-		}
+		counters, _ := p.IO() // likewise
 		sum += float64(counters.WriteBytes)
 	}
-	return sum, nil
+	return sum, err
 }
 
 // freePorts returns n different loopback ports that are free now.

@@ -73,7 +73,8 @@ func parse(args []string) (*options, error) {
 	f.IntVar(&o.history, "history", 200_000,
 		"`number` of events that scale, cluster-* and the small-* workloads on one node store first")
 	f.IntVar(&o.cards, "cards", 1_000_000,
-		"`number` of cards in cluster-*, small-million, small-soak, small-background and the *-many systems of small-cards")
+		"`number` of cards in cluster-*, small-slices, small-million, small-soak, small-background "+
+			"and the *-many systems of small-cards")
 	f.IntVar(&o.events, "events", 100_000, "`number` of events in a run of the features workloads")
 	f.IntVar(&o.appNodes, "app-nodes", 3, "`number` of nodes in the app-* workloads and small-soak")
 	f.Func("shards", "comma-separated shard `counts` that the cluster-* workloads compare with the first "+

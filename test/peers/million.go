@@ -16,9 +16,6 @@ import (
 
 // A million payments take minutes to store, so small-million measures each kind of load and question on one store.
 
-// askedDevice has the first payment, and those of its card.
-const askedDevice = "d0"
-
 // question is a statement with placeholders that each historian fills. Its first column adds up to the payments that it
 // covers.
 type question struct {
@@ -32,8 +29,6 @@ var (
 		{daySeconds, "SELECT count(*), outcome, $day FROM $table GROUP BY 2, 3"},
 		{shopSeconds, "SELECT count(*), sum(cents), shop FROM $table GROUP BY shop"},
 	}
-	deviceQuestion = question{deviceSeconds,
-		"SELECT CAST(1 AS bigint), * FROM $table WHERE device = '" + askedDevice + "'"}
 	fraudQuestion = question{fraudSeconds, "SELECT count(*) FILTER (WHERE _fraud = 1), shop, $week, " +
 		"avg(_fraud) FILTER (WHERE _fraud_mature) FROM $table GROUP BY 2, 3"}
 )
@@ -49,31 +44,9 @@ type historian interface {
 	label(ctx context.Context, frauds []string, end int64) error
 }
 
-// measureCalls adds the figures of single calls. In Granary they share one connection of the Go client.
-func (l *load) measureCalls(ctx context.Context, f *appFeed, s server, h *host, r result) error {
-	send, err := s.connect(ctx, 0)
-	if err != nil {
-		return err
-	}
-	l.batch, l.senders = 1, slices.Repeat([]sender{send}, callers)
-	for _, l.lanes = range []int{callers, 1} {
-		l.feeds = f.feeds(l.lanes, l.batch)
-		l.profile = strings.Replace(l.profile, ".pprof", fmt.Sprintf("-%d.pprof", l.lanes), 1)
-		calls, err := l.observe(ctx, s, h)
-		if err != nil {
-			return err
-		}
-		if l.lanes == 1 {
-			r[callP50] = calls[p50]
-		} else {
-			r[callerRate] = calls[rate]
-		}
-	}
-	return nil
-}
-
 // measureQuestions asks each question once, and checks its answer against the payments that were sent.
 func measureQuestions(ctx context.Context, s historian, sent payments, decisions int64, r result) error {
+	askedDevice := sent.at(0).device
 	var ofDevice int64
 	var frauds []string
 	for i := range sent.events {
@@ -91,6 +64,8 @@ func measureQuestions(ctx context.Context, s historian, sent payments, decisions
 			return err
 		}
 	}
+	deviceQuestion := question{deviceSeconds,
+		"SELECT CAST(1 AS bigint), * FROM $table WHERE device = '" + askedDevice + "'"}
 	err := deviceQuestion.measure(ctx, s, ofDevice, r)
 	if g, ok := s.(*smallGranary); ok && err == nil {
 		err = g.measureBacktest(ctx, r)

@@ -18,7 +18,7 @@ type sample struct {
 	at                        time.Time
 	events, server, generator float64
 	p50, p99                  float64
-	written                   float64 // bytes per replica; only measured for decisions
+	written, logged           float64 // bytes per replica; only measured for decisions
 	metrics                   metrics
 }
 
@@ -36,7 +36,13 @@ func (l *load) sample(ctx context.Context, s server, h *host) (c sample, err err
 		if err != nil {
 			return c, err
 		}
-		c.written = written / l.replicas()
+		c.written, c.logged = written/l.replicas(), c.metrics.sum("granary_store_wal_bytes_total")/l.replicas()
+	}
+	if p, ok := s.(*smallPostgres); ok {
+		err = p.conn.QueryRow(ctx, "SELECT (pg_current_wal_insert_lsn() - '0/0')::float8").Scan(&c.logged)
+		if err != nil {
+			return c, err
+		}
 	}
 	var usage syscall.Rusage
 	err = syscall.Getrusage(syscall.RUSAGE_SELF, &usage)
@@ -61,6 +67,9 @@ func (c sample) since(first sample) result {
 	r[generatorCPU] = (c.generator - first.generator) * 1e6 / events
 	if c.written > 0 {
 		r[writtenBytes] = (c.written - first.written) / events
+	}
+	if c.logged > 0 {
+		r[logBytes] = (c.logged - first.logged) / events
 	}
 	if c.metrics != nil {
 		perEvent := func(name string) float64 { return (c.metrics.sum(name) - first.metrics.sum(name)) / events }
@@ -172,6 +181,12 @@ func (r result) addInterval(i int, samples []sample, behind float64) string {
 	r[p99.in(i)], r[rate.in(i)], r[serverCPU.in(i)], r[backlog.in(i)] = in[p99], in[rate], in[serverCPU], behind
 	text := fmt.Sprintf("p99 %s ms, %s events/s, %s server µs/event, backlog %.0f",
 		number(in[p99]), number(in[rate]), number(in[serverCPU]), behind)
+	for _, f := range []figure{logBytes, writtenBytes} {
+		if in[f] > 0 {
+			r[f.in(i)] = in[f]
+			text += ", " + in.describe(f)
+		}
+	}
 	if debts := samples[i].metrics[debtMetric]; len(debts) > 0 {
 		r[sealingDebt.in(i)] = slices.Max(debts)
 		text += fmt.Sprintf(", sealing debt %.2f", debts)

@@ -111,6 +111,8 @@ type payments struct {
 	step time.Duration
 	// small selects the payments of smallApp.
 	small bool
+	// random means that the first payments of smallApp do not create the cards in order.
+	random bool
 }
 
 // end is the time at which features are read.
@@ -127,7 +129,7 @@ func (s payments) at(i int) payment {
 	p := payment{number: i, id: "p" + strconv.Itoa(i), at: firstPayment + int64(i)*s.step.Microseconds(), small: s.small}
 	if s.small {
 		card := i - i/100 // the first payments create every card
-		if card >= s.cards {
+		if s.random || card >= s.cards {
 			card = random.IntN(s.cards)
 		}
 		p.card, p.device = entityKey("card", card), entityKey("device", card)

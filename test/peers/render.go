@@ -77,11 +77,12 @@ func (r *report) costs() [][]string {
 }
 
 func (r *report) intervals() [][]string {
-	rows := [][]string{{"Workload", "System", "Interval", "Events/s", "p99 ms", "Server µs", "Backlog"}}
+	rows := [][]string{{"Workload", "System", "Interval", "Events/s", "p99 ms", "Server µs", "Backlog", "Log B",
+		"Written B"}}
 	for _, t := range r.Tables {
 		for _, row := range t.Rows {
 			for i := 1; row.Summary[rate.in(i)].Median > 0; i++ {
-				cells := row.cells(rate.in(i), p99.in(i), serverCPU.in(i), backlog.in(i))
+				cells := row.cells(rate.in(i), p99.in(i), serverCPU.in(i), backlog.in(i), logBytes.in(i), writtenBytes.in(i))
 				rows = append(rows, append([]string{t.Name, row.Name, strconv.Itoa(i)}, cells...))
 			}
 		}

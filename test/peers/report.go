@@ -39,6 +39,7 @@ const (
 
 	// Bytes are per replica, and late is the second half of a long run.
 	writtenBytes figure = "written_bytes_per_event"
+	logBytes     figure = "log_bytes_per_event"
 	storedBytes  figure = "stored_bytes_per_event"
 	memoryBytes  figure = "peak_memory_bytes_per_event"
 	cardHeap     figure = "heap_bytes_per_card"
@@ -55,6 +56,7 @@ const (
 	cutOff      figure = "work_cut_off" // 1 or 0
 
 	callerRate      figure = "calls_per_second"
+	callerCPU       figure = "server_us_per_call"
 	callP50         figure = "call_p50_ms"
 	outcomeSeconds  figure = "count_by_outcome_seconds"
 	shopSeconds     figure = "sum_by_shop_seconds"
@@ -85,13 +87,16 @@ func (f figure) in(interval int) figure { return figure(fmt.Sprintf("%s_interval
 func (f figure) beside(phase string) figure { return f + "_" + figure(phase) }
 
 func (f figure) unit() string {
+	if whole, interval, ok := strings.Cut(string(f), "_interval_"); ok {
+		return figure(whole).unit() + " in interval " + strings.TrimPrefix(interval, "0")
+	}
 	return map[figure]string{
 		rate: "events/s", p50: "ms p50", p99: "ms p99", serverCPU: "server µs/event", cores: "cores",
 		allocs: "allocs/event", aging: "× early p99", sustainedCPU: "× burst CPU", backlog: "events behind",
 		askP99: "ms Authorize p99", refused: "refused calls",
 		degraded: "degraded decisions", trainings: "trainings", countLag: "s until all are counted",
 		readP50: "ms p50 per read", readRate: "reads/s", busyP50: "ms p50 per busy read", busyRate: "busy reads/s",
-		memory:     "peak MiB",
+		memory: "peak MiB", logBytes: "B of log/event", callerCPU: "server µs/call of 64 callers",
 		callerRate: "calls/s of 64 callers", callP50: "ms p50 of one caller", outcomeSeconds: "s to count by outcome",
 		shopSeconds: "s to sum by shop", deviceSeconds: "s for one device", backtestSeconds: "s to backtest a rule",
 		daySeconds: "s to count by outcome and day", fraudSeconds: "s for fraud by shop and week",

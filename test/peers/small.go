@@ -95,10 +95,17 @@ func smallWorkloads(o *options, calls variant) []workload {
 		v.figures = []figure{serverCPU, writtenBytes, memory, allocs, allocBytes}
 	})
 	few.compacted, many.compacted = true, true // it takes minutes, so the other workloads omit the stored size
-	million := many.with(func(v *variant) {
-		v.asked = true
-		v.figures = []figure{rate, callerRate, callP50, outcomeSeconds, daySeconds, shopSeconds, fraudSeconds,
-			deviceSeconds, backtestSeconds}
+	sliced := many.with(func(v *variant) {
+		v.sliced, v.overHTTP, v.compacted = true, true, false
+		for i := 1; i <= streamSlices; i++ {
+			v.figures = append(v.figures, rate.in(i))
+		}
+		v.figures = append(v.figures, callerRate, callerCPU, callP50)
+	})
+	million := sliced.with(func(v *variant) {
+		v.asked, v.compacted = true, true
+		v.figures = slices.Concat(v.figures,
+			[]figure{outcomeSeconds, daySeconds, shopSeconds, fraudSeconds, deviceSeconds, backtestSeconds})
 	})
 	return []workload{
 		{"small-streams", "Decisions of a small app in streams of 100", rate,
@@ -111,7 +118,9 @@ func smallWorkloads(o *options, calls variant) []workload {
 		{"small-single", "Decisions of a small app for one caller", rate,
 			withClient(single),
 			[]goal{{"granary-client", "redis", 0.8}, {"granary", "redis", 0}, {"granary-client", "postgres", 0}}},
-		{"small-million", "Decisions of a small app with many cards, and questions about them", rate,
+		{"small-slices", "Decisions of a small app with many cards: five slices of streams, then single calls", rate,
+			sliced.as("granary", "postgres"), []goal{{"granary", "postgres", 0}}},
+		{"small-million", "The same, and then questions about the decisions", rate,
 			million.as("granary", "postgres"), []goal{{"granary", "postgres", 0}}},
 		{"small-cards", "Decisions of a small app with few and with many cards", serverCPU,
 			slices.Concat(granary(few, "granary"),
@@ -140,15 +149,21 @@ func driveSmall(ctx context.Context, v variant, s smallServer, h *host) (result,
 	}
 	f := newAppFeed(v)
 	var r result
-	if v.background {
+	switch {
+	case v.background:
 		r, err = driveBackground(ctx, l, f, s.(*smallGranary))
-	} else {
+	case v.sliced:
+		r, err = l.measureSlices(ctx, f, s, h)
+	default:
 		r, err = l.measureSmall(ctx, f, s, h, scripted)
+	}
+	if g, ok := s.(*smallGranary); ok && err == nil && v.sliced {
+		err = g.addFigures(ctx, r, scripted+f.unique)
 	}
 	if err == nil && v.overload {
 		err = l.measureOverload(ctx, f, s.(*smallGranary), r)
 	}
-	if err == nil && v.asked {
+	if err == nil && v.sliced {
 		err = l.measureCalls(ctx, f, s, h, r)
 	}
 	if err != nil {
@@ -187,8 +202,7 @@ func (l *load) measureSmall(ctx context.Context, f *appFeed, s smallServer, h *h
 	if isGranary {
 		err = g.addFigures(ctx, r, decisions)
 	}
-	if l.system() == "postgres" { // these omit its child processes, which do the work
-		delete(r, writtenBytes)
+	if l.system() == "postgres" { // its memory is shared between processes
 		delete(r, memory)
 		delete(r, memoryBytes)
 	}

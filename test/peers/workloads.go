@@ -67,7 +67,8 @@ type variant struct {
 	newCards             bool // the history need not create them all
 	overload             bool // open loops above and below the measured rate follow
 	compacted            bool // the server of smallApp compacts its data at the end, to measure their size
-	asked                bool // single calls follow the streams of smallApp, and questions the compaction
+	sliced               bool // slices of streams for random cards replace the history, and single calls follow
+	asked                bool // questions follow the compaction
 	background           bool // single calls to smallApp at the rate follow the history, in phases
 	seed                 uint64
 	rate                 float64 // 0 is a closed loop
