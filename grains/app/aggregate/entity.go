@@ -6,22 +6,11 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/granary-dev/granary/internal/memo"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
 // A stored entity is either packed, or has a layout and series. The functions in this file take both forms, and panic
 // on a corrupt one. All others take only the second.
-
-// layouts has nil for a corrupt one.
-var layouts = memo.New(func(data string) *pb.Layout {
-	layout := &pb.Layout{}
-	err := layout.UnmarshalVT([]byte(data))
-	if err != nil {
-		return nil
-	}
-	return layout
-})
 
 func must[T any](v T, err error) T {
 	if err != nil {
@@ -30,34 +19,31 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// SharedLayout decodes a journaled layout, or returns nil for none. Layouts never change, so entities share one copy,
-// which saves memory and cache misses.
-func SharedLayout(data []byte) *pb.Layout { return must(decodeLayout(data)) }
-
-func decodeLayout(data []byte) (*pb.Layout, error) {
-	if len(data) == 0 {
-		return nil, nil
-	}
-	layout := layouts.Get(data)
-	if layout == nil {
-		return nil, errPacked
-	}
-	return layout, nil
-}
-
 // LayoutOf returns the layout of an entity, or nil.
 func LayoutOf(e *pb.Entity) *pb.Layout {
 	if len(e.Packed) == 0 {
 		return e.Layout
 	}
-	layout, _ := protowire.ConsumeBytes(e.Packed)
-	return SharedLayout(layout)
+	return SharedLayout(encodedLayoutOf(e))
+}
+
+// encodedLayoutOf keeps the form in which a packed entity got its layout.
+func encodedLayoutOf(e *pb.Entity) (layout []byte) {
+	if len(e.Packed) == 0 {
+		layout, _ = e.Layout.MarshalVT() // it cannot fail
+	} else {
+		layout, _ = protowire.ConsumeBytes(e.Packed)
+	}
+	return layout
 }
 
 // Change gives an entity a newer layout, the samples of an update, and what a combiner has collected. Each may be
 // empty. With pack, a small entity is left packed. It returns what the visits among the samples send to items, whose
 // keys are ENTITY/KEY. It writes to the packed bytes in place, so the entity must not share them.
 func Change(e *pb.Entity, pack bool, layout, samples []byte, collected []*pb.Series) (pairs []*pb.Delivery) {
+	if pack && isCompact(layout) && len(e.Packed)+len(e.Series) == 0 { // the first samples go into the tail
+		e.Packed, e.Layout, layout = packEmpty(layout), nil, nil
+	}
 	if pack && len(e.Packed) > 0 && len(layout)+len(collected) == 0 && Visits(samples) == 0 {
 		if longer := withTail(e.Packed, samples); longer != nil {
 			e.Packed = longer
@@ -81,7 +67,10 @@ func Change(e *pb.Entity, pack bool, layout, samples []byte, collected []*pb.Ser
 	set.Merge(collected, math.MaxInt64)
 	switch {
 	case pack && packable(view):
-		e.Packed, e.Layout, e.Series = overwrite(e.Packed, w.pack(view)), nil, nil
+		if len(layout) == 0 {
+			layout = encodedLayoutOf(e)
+		}
+		e.Packed, e.Layout, e.Series = overwrite(e.Packed, w.pack(layout, view.Series)), nil, nil
 	case view != e:
 		e.Packed, e.Layout, e.Series = nil, view.Layout, cloneAll(view.Series)
 	}

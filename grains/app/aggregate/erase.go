@@ -38,6 +38,27 @@ func (x Eraser) Samples(data []byte) []byte {
 	return b.Update.GetSamples()
 }
 
+// Entity unpacks and edits one. Erases also gets the texts that are no longer in a series but still in the packed
+// bytes, because the tail has displaced them. Packing the entity again removes those.
+func (x Eraser) Entity(e *pb.Entity) error {
+	packed := e.Packed
+	err := Unpack(e)
+	if err != nil {
+		return err
+	}
+	for _, s := range e.Series {
+		x.Series(s)
+	}
+	_, _, tail, _ := split(packed)
+	if len(tail) == 0 {
+		return nil
+	}
+	for u := (unpacker{data: tail}); len(u.data) > 0; {
+		x.Samples(u.bytes())
+	}
+	return x.Entity(&pb.Entity{Packed: packed[:len(packed)-len(tail)]})
+}
+
 // Series edits one in place.
 func (x Eraser) Series(s *pb.Series) {
 	for i, text := range slices.Backward(s.Texts) {

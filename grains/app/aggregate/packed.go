@@ -13,7 +13,7 @@ import (
 
 // A packed entity is a sequence of varints. Those marked * are zigzag encoded, and bytes follow their length.
 //
-//	layout    bytes
+//	layout    bytes, in either form
 //	size      of the times and series, in 4 bytes, little-endian
 //	times     count, unit, then each distinct time of a sample, in order, as the difference* from the last in units
 //	series    count, then for each:
@@ -39,6 +39,8 @@ const (
 	maxRepeat = 127
 	// The tail may reach one part in tailShare of the rest, which spreads the cost of packing over several updates.
 	tailShare = 12
+	// With a compact layout it may always reach minTail bytes. That many take no more room than they would when packed.
+	minTail = 64
 )
 
 var errPacked = errors.New("the packed state of the entity is corrupt")
@@ -53,11 +55,11 @@ func packable(e *pb.Entity) bool {
 }
 
 // pack returns the packed form of an entity. It is valid until the next call.
-func (w *scratch) pack(e *pb.Entity) []byte {
-	data := append(w.data[:0], w.encodeLayout(e.Layout)...)
+func (w *scratch) pack(layout []byte, all []*pb.Series) []byte {
+	data := protowire.AppendBytes(w.data[:0], layout)
 	data = append(data, 0, 0, 0, 0)
 	start := len(data)
-	w.collectTimes(e.Series)
+	w.collectTimes(all)
 	unit := unitOf(w.times)
 	data = binary.AppendUvarint(data, uint64(len(w.times)))
 	data = binary.AppendUvarint(data, uint64(unit))
@@ -69,8 +71,8 @@ func (w *scratch) pack(e *pb.Entity) []byte {
 		data = binary.AppendVarint(data, t-last)
 		last = t
 	}
-	data = binary.AppendUvarint(data, uint64(len(e.Series)))
-	for _, s := range e.Series {
+	data = binary.AppendUvarint(data, uint64(len(all)))
+	for _, s := range all {
 		data = w.appendSeries(data, s)
 	}
 	binary.LittleEndian.PutUint32(data[start-4:], uint32(len(data)-start))
@@ -78,16 +80,11 @@ func (w *scratch) pack(e *pb.Entity) []byte {
 	return data
 }
 
-// encodeLayout remembers the last few layouts, which never change.
-func (w *scratch) encodeLayout(layout *pb.Layout) []byte {
-	const kept = 16
-	if w.layouts == nil || len(w.layouts) > kept {
-		w.layouts = map[*pb.Layout][]byte{}
-	}
-	if w.layouts[layout] == nil {
-		w.layouts[layout] = appendMessage(nil, layout)
-	}
-	return w.layouts[layout]
+// packEmpty returns a packed entity without series, and with room for its tail.
+func packEmpty(layout []byte) []byte {
+	const rest = "\x03\x00\x00\x00" + "\x00\x01" + "\x00" // size, times and series
+	data := make([]byte, 0, protowire.SizeBytes(len(layout))+len(rest)+minTail)
+	return append(protowire.AppendBytes(data, layout), rest...)
 }
 
 // split returns the parts of a packed entity.
@@ -105,8 +102,12 @@ func split(packed []byte) (layout, body, tail []byte, _ error) {
 
 // withTail appends an update to a packed entity, or returns nil if it is time to pack it again.
 func withTail(packed, samples []byte) []byte {
-	_, body, tail, err := split(packed)
-	size, free := protowire.SizeBytes(len(samples)), len(body)/tailShare-len(tail)
+	layout, body, tail, err := split(packed)
+	limit := len(body) / tailShare
+	if isCompact(layout) {
+		limit = max(limit, minTail)
+	}
+	size, free := protowire.SizeBytes(len(samples)), limit-len(tail)
 	if err != nil || size > free {
 		return nil
 	}
@@ -124,11 +125,7 @@ func overwrite(old, packed []byte) []byte {
 	return append(old[:0], packed...)
 }
 
-func appendMessage(data []byte, m interface {
-	SizeVT() int
-	MarshalToSizedBufferVT([]byte) (int, error)
-},
-) []byte {
+func appendSummary(data []byte, m *pb.Series) []byte {
 	size := m.SizeVT()
 	data = slices.Grow(binary.AppendUvarint(data, uint64(size)), size)
 	end := len(data) + size
@@ -183,7 +180,7 @@ func (w *scratch) appendSeries(data []byte, s *pb.Series) []byte {
 	for _, number := range [...]int{int(s.Id), n, flags} {
 		data = binary.AppendUvarint(data, uint64(number))
 	}
-	data = appendMessage(data, summary)
+	data = appendSummary(data, summary)
 	if flags&consecutive != 0 {
 		data = binary.AppendUvarint(data, uint64(first))
 	}

@@ -54,14 +54,17 @@ func TestPackingChangesNothing(t *testing.T) {
 			}
 			var next []byte
 			switch n {
-			case 3:
+			case int(seed % 3 * 3):
 				next = encoded(layout)
 			case 440:
 				next = encoded(&pb.Layout{Revision: 2, LastSeries: 3, Shapes: layout.Shapes[1:]})
 			}
+			if seed%2 == 1 {
+				next = aggregate.CompactLayout(next)
+			}
 			aggregate.Change(small, true, next, b.Update.GetSamples(), nil)
 			aggregate.Change(plain, false, next, b.Update.GetSamples(), nil)
-			if n%16 != 0 {
+			if n > 8 && n%16 != 0 {
 				continue
 			} else if len(small.Packed) > 0 {
 				packed++

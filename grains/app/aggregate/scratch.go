@@ -21,7 +21,6 @@ type scratch struct {
 	room    int
 
 	times   []int64
-	layouts map[*pb.Layout][]byte
 	summary pb.Series
 	data    []byte
 }

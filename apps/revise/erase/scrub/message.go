@@ -155,10 +155,7 @@ func (e *edit) apply(treat treatment, value protoreflect.Value) protoreflect.Val
 }
 
 func (e *edit) entity(state *pb.Entity) {
-	e.fail(aggregate.Unpack(state))
-	for _, s := range state.Series {
-		e.eraser().Series(s)
-	}
+	e.fail(e.eraser().Entity(state))
 	if e.Changed {
 		aggregate.Change(state, true, nil, nil, nil) // packs it again
 	}

@@ -83,13 +83,13 @@ func featureRange(s *pb.Entity, earlier []hold, queries []*pb.Query, at int64) (
 	return appendFeatures(nil, s, least, queries, at), appendFeatures(nil, s, most, queries, at)
 }
 
-// layoutOfUpdate is [newLayout], and also tells the leader's holds what an update adds.
-func layoutOfUpdate(r *grains.Reader, s *pb.Entity, e *pb.Update) (*pb.NewLayout, error) {
+// layoutOfUpdate is [ownerVersion.newLayout], and also tells the leader's holds what an update adds.
+func (v ownerVersion) layoutOfUpdate(r *grains.Reader, s *pb.Entity, e *pb.Update) (*pb.NewLayout, error) {
 	h, ok := r.Memory().(*holds)
 	if ok && e.Token != 0 && h.contest != nil {
 		holdsInTurn(r, s).noteOvertaking(e)
 	}
-	return newLayout(r, s, e)
+	return v.newLayout(r, s)
 }
 
 func (h *holds) noteOvertaking(e *pb.Update) {

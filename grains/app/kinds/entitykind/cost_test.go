@@ -222,6 +222,16 @@ func TestDecisionBytesAreStable(t *testing.T) {
 	}
 }
 
+func TestNewEntitiesAreSmall(t *testing.T) {
+	p, sales := newPipeline(t, cardApp), rareCards.sales(3)
+	p.decide(sales)
+	for key, e := range p.entities {
+		if size := len(e.state.Packed); size > 56 && e.Seq == 1 {
+			t.Errorf("%s takes %d bytes after one sale", key, size)
+		}
+	}
+}
+
 // warmUp sales fill the windows.
 const warmUp = 3000
 

@@ -29,16 +29,17 @@ const firstRecheck, lastRecheck = 2 * app.MaxAge, 10 * time.Minute
 
 // Kind is one key of an entity, with its features and the events that it owns.
 var Kind = grains.Kind[*pb.Entity]{
-	Name: app.EntityKind, Version: uint32(notifying), SmallUpdates: true, RarelyUsed: true,
+	Name: app.EntityKind, Version: uint32(compact), SmallUpdates: true, RarelyUsed: true,
 	Doc:      "An entity of an app, with the key APP/ENTITY/KEY. See granary app.",
 	Streams:  []string{app.DecisionStream, app.LabelStream}, // the kinds that publish labels are hidden from clients
-	Handlers: notifying.handlers(),
+	Handlers: compact.handlers(),
 	Earlier: []grains.Logic[*pb.Entity]{
 		{Version: uint32(openLoop), Handlers: openLoop.handlers()},
 		{Version: uint32(closedLoop), Handlers: closedLoop.handlers()},
 		{Version: uint32(correctable), Handlers: correctable.handlers()},
 		{Version: uint32(reorderable), Handlers: reorderable.handlers()},
 		{Version: uint32(dating), Handlers: dating.handlers()},
+		{Version: uint32(notifying), Handlers: notifying.handlers()},
 	},
 	Serve: serveFeatures, Fingerprint: fingerprint,
 }
@@ -58,19 +59,21 @@ const (
 	// dating and notifying differ from it only in their values.
 	dating    ownerVersion = 5
 	notifying ownerVersion = 6
+	// compact journals layouts in their compact form.
+	compact ownerVersion = 7
 )
 
 func (v ownerVersion) handlers() grains.Handlers[*pb.Entity] {
-	event := grains.OnRead(eventLookups, routeEvent, v.event)
+	event := grains.OnRead(eventLookups, v.routeEvent, v.event)
 	if v >= closedLoop {
 		event = event.ReplyWithValue()
 	}
 	return grains.Handlers[*pb.Entity]{
 		event,
-		grains.OnRead(recheckLookups, routeRecheck, v.recheck),
+		grains.OnRead(recheckLookups, v.routeRecheck, v.recheck),
 		grains.On(recheckDue), grains.On(returnCase),
-		grains.OnRead(readApp[*pb.Update], layoutOfUpdate, v.update),
-		grains.OnRead(readApp[*pb.Combined], newLayout[*pb.Combined], v.combined),
+		grains.OnRead(readApp[*pb.Update], v.layoutOfUpdate, v.update),
+		grains.OnRead(readApp[*pb.Combined], v.layoutOfCombined, v.combined),
 		grains.OnRead(readApp[*pb.RetractEvent], checkVersion, retractEvent),
 		grains.On(retract), grains.On(forget), grains.On(rebuild), grains.On(freeID), grains.On(expandLines),
 	}
@@ -119,10 +122,6 @@ func recheckLookups(key string, e *pb.Recheck) []grains.Lookup {
 		lookups[0].Then = markLookups
 	}
 	return lookups
-}
-
-func newLayout[E proto.Message](r *grains.Reader, s *pb.Entity, _ E) (*pb.NewLayout, error) {
-	return layoutAfter(grains.Other[*pb.App](r, app.RegistryRef(r.Key())).State, r.Key(), aggregate.LayoutOf(s), r.Now())
 }
 
 // add is the part of every turn that adds samples.

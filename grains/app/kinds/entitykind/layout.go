@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/app"
 	"github.com/granary-dev/granary/grains/app/aggregate"
 	"github.com/granary-dev/granary/grains/app/plan"
@@ -14,6 +15,28 @@ import (
 )
 
 var sameLayout = &pb.NewLayout{}
+
+// encodeLayout takes a layout in wire form, or nil, and returns it as the version journals it.
+func (v ownerVersion) encodeLayout(layout []byte) []byte {
+	if v < compact {
+		return layout
+	}
+	return aggregate.CompactLayout(layout)
+}
+
+// newLayout returns the value of a turn that adds another owner's samples.
+func (v ownerVersion) newLayout(r *grains.Reader, s *pb.Entity) (*pb.NewLayout, error) {
+	appState := grains.Other[*pb.App](r, app.RegistryRef(r.Key())).State
+	next, err := layoutAfter(appState, r.Key(), aggregate.LayoutOf(s), r.Now())
+	if next != sameLayout {
+		next.Layout = v.encodeLayout(next.Layout)
+	}
+	return next, err
+}
+
+func (v ownerVersion) layoutOfCombined(r *grains.Reader, s *pb.Entity, _ *pb.Combined) (*pb.NewLayout, error) {
+	return v.newLayout(r, s)
+}
 
 // layoutAfter returns the layout for a grain key if it is newer than known.
 func layoutAfter(app *pb.App, key string, known *pb.Layout, now time.Time) (*pb.NewLayout, error) {

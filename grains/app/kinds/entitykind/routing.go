@@ -66,7 +66,8 @@ func ValuesOf(e *pb.Recheck, routing *pb.Routing) []byte {
 // router computes the value of an owner's turn.
 type router struct {
 	*grains.Reader
-	owner *pb.Entity
+	version ownerVersion
+	owner   *pb.Entity
 	// event has what earlier turns have done. first is set if there were none.
 	event *pb.Recheck
 	first bool
@@ -106,18 +107,18 @@ func (b *routerBuffers) release() {
 	routerPool.Put(b)
 }
 
-func routeEvent(r *grains.Reader, s *pb.Entity, e *pb.Event) (*pb.Routing, error) {
+func (v ownerVersion) routeEvent(r *grains.Reader, s *pb.Entity, e *pb.Event) (*pb.Routing, error) {
 	b := routerPool.Get().(*routerBuffers)
 	defer b.release()
 	b.firstTurn = pb.Recheck{Event: e, Arrived: r.Now().UnixMicro(), Undecided: e.Mark == nil}
-	b.router = router{Reader: r, owner: s, event: &b.firstTurn, first: true, routerBuffers: b}
+	b.router = router{Reader: r, version: v, owner: s, event: &b.firstTurn, first: true, routerBuffers: b}
 	return b.router.route()
 }
 
-func routeRecheck(r *grains.Reader, s *pb.Entity, e *pb.Recheck) (*pb.Routing, error) {
+func (v ownerVersion) routeRecheck(r *grains.Reader, s *pb.Entity, e *pb.Recheck) (*pb.Routing, error) {
 	b := routerPool.Get().(*routerBuffers)
 	defer b.release()
-	b.router = router{Reader: r, owner: s, event: e, routerBuffers: b}
+	b.router = router{Reader: r, version: v, owner: s, event: e, routerBuffers: b}
 	return b.router.route()
 }
 
@@ -251,7 +252,7 @@ func (r *router) routeSamples() error {
 		routing.Revised = r.app.State.Revised
 	}
 	layout, err := encodedLayoutAfter(r.app.State, r.Key(), known, r.Now())
-	routing.Layout = layout
+	routing.Layout = r.version.encodeLayout(layout)
 	return err
 }
 
