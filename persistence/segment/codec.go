@@ -123,8 +123,11 @@ func (c *column) bytes(v *[]byte) {
 }
 
 func (c *column) text(v *string) {
-	data := []byte(*v)
-	if c.bytes(&data); c.reading {
-		*v = string(data)
+	if !c.reading {
+		c.numbers, c.data = append(c.numbers, uint64(len(*v))), append(c.data, *v...)
+		return
 	}
+	var data []byte
+	c.bytes(&data)
+	*v = string(data)
 }

@@ -39,13 +39,17 @@ const (
 )
 
 // encode returns the stored form of an index page or the footer.
-func encode(v contents) []byte {
-	var c codec
-	v.code(&c)
+func encode(v contents) []byte { return new(codec).encode(v) }
+
+// encode leaves the memory of its columns to the next call.
+func (c *codec) encode(v contents) []byte {
+	v.code(c)
 	var p packer
-	for _, col := range c.columns {
+	for _, col := range c.columns[:c.used] {
 		p.column(col)
+		col.numbers, col.data, col.children = col.numbers[:0], col.data[:0], nil
 	}
+	c.used = 0
 	return p.finish()
 }
 

@@ -92,6 +92,18 @@ func (s *shuffler) shuffle(rows []byte, work *steps.Counter) []byte {
 	return p.finish()
 }
 
+// appendPiece appends the first n bytes of src, and may overwrite the spare capacity of dst. Most pieces are so short
+// that a call to copy them would cost more than copying a fixed size.
+func appendPiece(dst, src []byte, n int) []byte {
+	const size = 16
+	spare := dst[len(dst):cap(dst)]
+	if n > size || len(src) < size || len(spare) < size {
+		return append(dst, src[:n]...)
+	}
+	*(*[size]byte)(spare) = [size]byte(src)
+	return dst[:len(dst)+n]
+}
+
 // transpose returns the first byte of every cell, then the second, and so on.
 func transpose(data []byte, width int, mem *scratch) []byte {
 	if width == 1 {
@@ -197,7 +209,7 @@ func (s *shuffler) cutBefore(slot, left int) {
 		s.columns[*id-1] = cells{width, s.columns[*id-1].data[:0]}
 	}
 	c := &s.columns[*id-1]
-	c.data, s.uncut = append(c.data, s.uncut[:n]...), s.uncut[n:]
+	c.data, s.uncut = appendPiece(c.data, s.uncut, n), s.uncut[n:]
 	if s.layout = binary.AppendUvarint(s.layout, uint64(*id-1)); width == 0 {
 		s.layout = binary.AppendUvarint(s.layout, uint64(n))
 	}

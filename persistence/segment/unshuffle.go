@@ -36,7 +36,7 @@ func unshuffle(data []byte, limit uint64, mem *scratch) ([]byte, error) {
 			if p.length > uint64(len(from)) {
 				return nil, errMalformed
 			}
-			rows, p.column.data = append(rows, from[:p.length]...), from[p.length:]
+			rows, p.column.data = appendPiece(rows, from, int(p.length)), from[p.length:]
 		}
 	}
 	if uint64(len(rows)) != size {

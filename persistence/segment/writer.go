@@ -6,14 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
-	"slices"
-	"strings"
 
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/granary-dev/granary/internal/entry"
-	"github.com/granary-dev/granary/internal/steps"
 )
 
 const defaultBlockBytes = 1 << 20
@@ -31,19 +27,18 @@ type Writer struct {
 	err    error
 	last   uint64
 	footer footer
-	grains map[string]*Grain
+	grains indexBuilder
 	open   blockBuilder
 	spans  summaryBuilder
 
 	reader entry.Reader
 	record entry.Record
-	name   []byte
 }
 
 // NewWriter returns a writer of one segment.
 func NewWriter(w io.Writer) *Writer {
 	return &Writer{BlockBytes: defaultBlockBytes, out: w, hash: xxhash.New(), footer: footer{format: rowFormat},
-		grains: map[string]*Grain{}, open: blockBuilder{shuffles: map[string]bool{}},
+		grains: indexBuilder{positions: map[uint64]int{}}, open: blockBuilder{shuffles: map[string]bool{}},
 		spans: summaryBuilder{positions: map[Class]int{}}}
 }
 
@@ -92,14 +87,7 @@ func (w *Writer) add(e *Entry) error {
 			continue
 		}
 		w.spans.add(r)
-		w.name = append(append(w.name[:0], r.Tenant...), 0)
-		w.name = append(append(append(w.name, r.Kind...), 0), r.Key...)
-		g := w.grains[string(w.name)]
-		if g == nil {
-			g = &Grain{Name: string(w.name)}
-			w.grains[g.Name] = g
-		}
-		g.add(len(w.footer.blocks), e.Index, r)
+		w.grains.add(len(w.footer.blocks), e.Index, r)
 	}
 }
 
@@ -134,16 +122,9 @@ func (w *Writer) Finish(name string) (Info, error) {
 	if w.last == 0 {
 		return Info{}, errors.New("a segment needs at least one entry")
 	}
-	names := slices.AppendSeq(make([]string, 0, len(w.grains)), maps.Keys(w.grains))
-	steps.Sort(&w.open.work, names, strings.Compare)
-	for len(names) > 0 {
-		var p page
-		for runs := 0; runs < pageRuns && len(names) > 0; names = names[1:] {
-			g := w.grains[names[0]]
-			p.grains, runs = append(p.grains, *g), runs+len(g.Runs)
-		}
-		w.footer.pages = append(w.footer.pages, pageRef{p.grains[0].Name, w.writeSection(encode(&p))})
-	}
+	w.grains.finish(&w.open.work, func(first string, data []byte) {
+		w.footer.pages = append(w.footer.pages, pageRef{first, w.writeSection(data)})
+	})
 	le := binary.LittleEndian
 	if len(w.footer.pages) > 0 && !w.NoSummary {
 		s := w.writeSection(encode(&w.spans.summary))
