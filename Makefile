@@ -289,6 +289,14 @@ build/peers: build/modules.work
 bench-peers: build build/peers ## Compare with Redis, PostgreSQL and the bare pipeline (needs both and Linux; ARGS=-help)
 	build/peers $(ARGS)
 
+.PHONY: client/typescript/dist
+client/typescript/dist: client/typescript/node_modules
+	cd client/typescript && npm run --silent build
+
+.PHONY: bench-all
+bench-all: build build/peers client/typescript/dist ## Time each feature through each interface (needs PostgreSQL, python3, npm and Linux; ARGS='-rows sql')
+	build/peers -rows . $(ARGS)
+
 # `$(offline) COMMAND` has only loopback, which keeps Restate from checking for updates.
 offline := unshare --net --map-root-user sh -c 'ip link set lo up && exec "$$@"' offline
 
@@ -307,7 +315,8 @@ test-peers: quick-build build/modules.work ## Test the benchmark's harness, also
 	$(workspace) $(go_test) ./test/peers -args -granary $(CURDIR)/bin/granary
 
 .PHONY: smoke-peers
-smoke-peers: quick-build build/peers test/peers/restate/node_modules ## Run some of the benchmark's workloads briefly (needs the same, npm and ip)
+smoke-peers: quick-build build/peers test/peers/restate/node_modules client/typescript/dist ## Run some of the benchmark's workloads briefly (needs the same, python3, npm and ip)
+	build/peers -rows . -size 1000 -out build/smoke-peers
 	build/peers -workloads streams,callers,authorize -rounds 1 \
 	  -for 100ms -warm-up 0s -keys 500 -out build/smoke-peers
 	build/peers -rounds 1 -for 100ms -keys 500 -events 4000 -out build/smoke-peers \

@@ -13,6 +13,7 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -34,6 +35,8 @@ type options struct {
 	seed               uint64
 	dir, out           string
 	json, profile      bool
+	rows               *regexp.Regexp // nil unless the matrix runs
+	size               int
 }
 
 // binary is a build of Granary with extra flags for its nodes.
@@ -79,6 +82,12 @@ func parse(args []string) (*options, error) {
 	f.IntVar(&o.appNodes, "app-nodes", 3, "`number` of nodes in the app-* workloads and small-soak")
 	f.Func("shards", "comma-separated shard `counts` that the cluster-* workloads compare with the first "+
 		"(default: the binary's, or 16,256 in cluster-shards)", o.setShards)
+	f.Func("rows", "instead of workloads, time the operations whose SCENARIO/OPERATION/INTERFACE matches a `regexp`",
+		func(text string) (err error) {
+			o.rows, err = regexp.Compile(text)
+			return err
+		})
+	f.IntVar(&o.size, "size", defaultSize, "`number` of payments in the small input of -rows")
 	f.Uint64Var(&o.seed, "seed", 1, "random `seed`")
 	f.StringVar(&o.dir, "dir", os.TempDir(), "parent `directory` of the servers' temporary data")
 	f.StringVar(&o.out, "out", "build/bench-peers", "`directory` for results.json, results.md and results.svg")
@@ -104,6 +113,8 @@ func parse(args []string) (*options, error) {
 		return nil, fmt.Errorf("-cards must be %d to 100000000", callers)
 	case o.events < 1000 || o.events > 100_000_000:
 		return nil, errors.New("-events must be 1000 to 100000000")
+	case o.size < 1000 || o.size > 100_000:
+		return nil, errors.New("-size must be 1000 to 100000")
 	case o.appNodes < 1 || o.appNodes > 8:
 		return nil, errors.New("-app-nodes must be 1 to 8")
 	case len(o.binaries) == 0:
@@ -123,6 +134,11 @@ func usage(f *flag.FlagSet, o *options) {
 			names = append(names, v.name)
 		}
 		fmt.Printf("  %-17s %s\n  %-17s %s\n", w.name, w.title, "", strings.Join(names, ", "))
+	}
+	fmt.Printf("\nScenarios and operations of -rows, whose interfaces are %s:\n", strings.Join(interfaces, ", "))
+	for _, s := range scenarios {
+		names := generate(len(s.operations), func(i int) string { return s.operations[i].name })
+		fmt.Printf("  %-17s %s\n", s.name, strings.Join(names, ", "))
 	}
 }
 
@@ -162,6 +178,9 @@ func run(ctx context.Context, args []string) error {
 	o, err := parse(args)
 	if err != nil {
 		return err
+	}
+	if o.rows != nil {
+		return runMatrix(ctx, o)
 	}
 	plan, err := selectWorkloads(o)
 	if err != nil {

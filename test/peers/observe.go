@@ -44,9 +44,7 @@ func (l *load) sample(ctx context.Context, s server, h *host) (c sample, err err
 			return c, err
 		}
 	}
-	var usage syscall.Rusage
-	err = syscall.Getrusage(syscall.RUSAGE_SELF, &usage)
-	c.generator = float64(usage.Utime.Nano()+usage.Stime.Nano()) / 1e9
+	c.generator = ownCPU(syscall.RUSAGE_SELF)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	c.at, c.events = time.Now(), float64(l.acknowledged.Load())
