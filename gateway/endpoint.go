@@ -84,6 +84,7 @@ func (e *endpoint) inputOf(req proto.Message) api.Input {
 
 // call serves a unary gRPC call, whose request read decodes.
 func (e *endpoint) call(ctx context.Context, read func(context.Context, api.Input) error) (any, error) {
+	growStack(false) // open streams may hold all of gRPC's workers
 	in := e.NewInput()
 	ctx, err := e.g.admitGRPC(ctx, e.Path, e.Access)
 	if err == nil {

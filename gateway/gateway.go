@@ -163,7 +163,7 @@ const (
 	streamWindow     = 1 << 20
 	connectionWindow = 4 << 20
 	// callWorkers goroutines stay and take calls, because new ones grow their stack anew each time: a tenth of the CPU of
-	// a small call. Where all are busy, further calls and streams get goroutines of their own.
+	// a small call. Where all are busy, further calls and streams get goroutines of their own; see [growStack].
 	callWorkers = 64
 	// drainGrace is how long connections are given to close by themselves when everything is answered.
 	drainGrace = 500 * time.Millisecond
