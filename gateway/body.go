@@ -46,12 +46,12 @@ func readBody(w http.ResponseWriter, r *http.Request) (body []byte, refusal *ans
 	if r.ContentLength > intake.MaxBytes {
 		return nil, tooLarge()
 	}
-	raw := http.MaxBytesReader(nil, r.Body, intake.MaxBytes)
 	var err error
 	switch coding := r.Header.Get("Content-Encoding"); strings.ToLower(coding) {
 	case "", "identity":
-		body, err = io.ReadAll(raw)
+		body, err = readAll(r)
 	case "gzip", "x-gzip":
+		raw := http.MaxBytesReader(nil, r.Body, intake.MaxBytes)
 		body, err = decompress(encoding.GetCompressor(gzip.Name), raw, intake.MaxBytes)
 	default:
 		w.Header().Set("Accept-Encoding", gzip.Name)
@@ -62,6 +62,19 @@ func readBody(w http.ResponseWriter, r *http.Request) (body []byte, refusal *ans
 		return nil, unreadable("body", err)
 	}
 	return body, nil
+}
+
+// maxPreallocated bounds the memory that a client can take by announcing a body.
+const maxPreallocated = 16 << 10
+
+// readAll reads a body that is not compressed.
+func readAll(r *http.Request) ([]byte, error) {
+	if r.ContentLength <= 0 || r.ContentLength > maxPreallocated {
+		return io.ReadAll(http.MaxBytesReader(nil, r.Body, intake.MaxBytes))
+	}
+	body := make([]byte, r.ContentLength)
+	_, err := io.ReadFull(r.Body, body) // the last read also reaches the end, so net/http notices a client that leaves
+	return body, err
 }
 
 // decompress stops at limit bytes of output, so that a small request cannot use much memory or CPU.

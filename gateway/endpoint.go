@@ -115,8 +115,8 @@ func (e *endpoint) serveRoute(route api.Route) http.HandlerFunc {
 			return
 		}
 		status, text := render(in.(decoded).Message(), res)
-		w.Header().Set("Content-Type", "application/json")
-		w.Header().Set("Cache-Control", "no-store")
+		h := w.Header()
+		h["Content-Type"], h["Cache-Control"] = jsonType, noStore
 		w.WriteHeader(status)
 		_, _ = w.Write(append(text, '\n'))
 	}

@@ -35,6 +35,12 @@ import (
 // deep to be told so.
 const maxBodyNesting = 4 * intake.MaxNesting
 
+// All responses share these values of headers, which saves an allocation for each.
+var (
+	noSniff, noFrames, sameOrigin = []string{"nosniff"}, []string{"DENY"}, []string{"same-origin"}
+	jsonType, noStore             = []string{"application/json"}, []string{"no-store"}
+)
+
 // newHTTP makes the server of everything that is not HTTP/2.
 func (g *Gateway) newHTTP(mux *routes) *http.Server {
 	l := g.opts.Limits

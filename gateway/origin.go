@@ -85,7 +85,5 @@ func (p *originPolicy) knownHost(hostPort string) bool {
 
 // forbidEmbedding keeps other sites from framing a response, or loading it as a script or image.
 func forbidEmbedding(h http.Header) {
-	h.Set("X-Content-Type-Options", "nosniff")
-	h.Set("X-Frame-Options", "DENY")
-	h.Set("Cross-Origin-Resource-Policy", "same-origin")
+	h["X-Content-Type-Options"], h["X-Frame-Options"], h["Cross-Origin-Resource-Policy"] = noSniff, noFrames, sameOrigin
 }

@@ -18,6 +18,7 @@ func TestAllocationsPerDecision(t *testing.T) {
 		{stream, 135, 20_000},
 		{batches, 145, 23_000},
 		{callers, 270, 31_000},
+		{posts, 260, 31_000},
 	} {
 		t.Run(ceiling.name, func(t *testing.T) {
 			l := start(t, ceiling.workload)

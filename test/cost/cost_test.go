@@ -10,7 +10,7 @@ import (
 // BenchmarkSmallDecision measures one decision. A stream omits the decisions from its responses.
 func BenchmarkSmallDecision(b *testing.B) {
 	defer debug.SetGCPercent(debug.SetGCPercent(400)) // as on a node with a small heap
-	for _, w := range []workload{stream, batches, callers} {
+	for _, w := range []workload{stream, batches, callers, posts} {
 		b.Run(w.name, func(b *testing.B) {
 			if b.N == 1 { // the trial run would add a second node to the profiles
 				return

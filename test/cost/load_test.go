@@ -3,11 +3,12 @@
 package cost_test
 
 import (
+	"bufio"
 	"bytes"
 	_ "embed"
 	"fmt"
-	"io"
 	"math/rand/v2"
+	"net"
 	"net/http"
 	"runtime"
 	"strconv"
@@ -50,6 +51,7 @@ var (
 	stream  = workload{name: "stream", cards: 1_000_000, lanes: 8, batch: 100, connect: (*load).stream}
 	batches = workload{name: "json", cards: 1_000_000, lanes: 8, batch: 100, connect: (*load).post}
 	callers = workload{name: "callers", cards: 10_000, lanes: 64, batch: 1, connect: (*load).call}
+	posts   = workload{name: "posts", cards: 10_000, lanes: 64, batch: 1, connect: (*load).post}
 )
 
 // load is a node with the app, and the clients of a workload.
@@ -144,18 +146,22 @@ func (l *load) call() sender {
 	}
 }
 
+// post avoids http.Client, which allocates as much as the gateway.
 func (l *load) post() sender {
-	c := &http.Client{Transport: &http.Transport{DisableCompression: true}}
-	l.t.Cleanup(c.CloseIdleConnections)
-	url := "http://" + l.address + "/apps/small/events/payment"
+	conn, err := (&net.Dialer{}).DialContext(l.t.Context(), "tcp", l.address)
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	l.t.Cleanup(func() { _ = conn.Close() })
+	reader := bufio.NewReader(conn)
 	var response bytes.Buffer
-	attempt := func(body io.Reader) (status int, _ error) {
-		req, err := http.NewRequestWithContext(l.t.Context(), http.MethodPost, url, body)
+	attempt := func(body string) (status int, _ error) {
+		_, err := fmt.Fprintf(conn, "POST /apps/small/events/payment HTTP/1.1\r\nHost: localhost\r\n"+
+			"Content-Type: application/json\r\nContent-Length: %d\r\n\r\n%s", len(body), body)
 		if err != nil {
 			return 0, err
 		}
-		req.Header.Set("Content-Type", "application/x-ndjson")
-		res, err := c.Do(req)
+		res, err := http.ReadResponse(reader, nil)
 		if err != nil {
 			return 0, err
 		}
@@ -166,7 +172,7 @@ func (l *load) post() sender {
 	}
 	return func(payments []string) error {
 		for {
-			status, err := attempt(strings.NewReader(strings.Join(payments, "\n")))
+			status, err := attempt(strings.Join(payments, "\n"))
 			if err != nil || status == http.StatusOK {
 				return err
 			}

@@ -116,9 +116,12 @@ func appendList[T any](out []byte, list []T) []byte {
 	return append(out, ']')
 }
 
+// featureSize estimates the length of a feature's name and value.
+const featureSize = 32
+
 // WithRow adds the features of a row, and the names of those that are not exact.
 func (o Object) WithRow(names []string, row *appv1.FeatureRow) Object {
-	o = slices.Grow(o, 32*len(names)).open("features")
+	o = slices.Grow(o, featureSize*len(names)).open("features")
 	for i, name := range names {
 		o = o.withProto(name, row.Values[i])
 	}

@@ -27,12 +27,16 @@ func (o Object) WithDecisions(decisions []*appv1.Decision) Object {
 // Decisions returns an array with an object for each decision, and null for an empty one.
 func Decisions(decisions []*appv1.Decision) json.RawMessage { return appendDecisions(nil, decisions) }
 
-func appendDecisions(out []byte, decisions []*appv1.Decision) []byte {
-	size := 0
+// SizeOfDecisions estimates the length of their JSON.
+func SizeOfDecisions(decisions []*appv1.Decision) (size int) {
 	for _, d := range decisions {
-		size += 160 + 28*len(d.GetFeatures()) + 96*len(d.GetContributions()) // an estimate
+		size += 160 + featureSize*len(d.GetFeatures()) + 96*len(d.GetContributions())
 	}
-	out = append(slices.Grow(out, size), '[')
+	return size
+}
+
+func appendDecisions(out []byte, decisions []*appv1.Decision) []byte {
+	out = append(slices.Grow(out, SizeOfDecisions(decisions)), '[')
 	for i, d := range decisions {
 		if i > 0 {
 			out = append(out, ',')

@@ -15,6 +15,7 @@ import (
 	"github.com/granary-dev/granary/cluster/capacity/flow"
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/cluster/routing/shardcall"
+	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/app"
 	"github.com/granary-dev/granary/grains/app/dropped"
 	"github.com/granary-dev/granary/grains/app/plan"
@@ -47,11 +48,9 @@ type Batch struct {
 	declared, routed *plan.Event
 	// source is the scope of ids. It differs from that of a deleted app, whose ids the shards still remember.
 	source string
-	// template and header have what all events, and all their messages, share.
-	template actors.Event
-	header   pb.Event
-	events   []actors.Event
-	former   []possibleOwner
+	header header
+	events []actors.Event
+	former []possibleOwner
 	// applied caches the event as earlier versions declared it, by their apply times.
 	applied map[int64]*plan.Event
 	// messages and payloads are spare memory for further events.
@@ -89,6 +88,15 @@ type Batch struct {
 	commits  []*shardcall.Commit
 	results  []actors.Result
 	err      error
+}
+
+// header is what all events of a batch share. The fields are those of [actors.Event] and [pb.Event].
+type header struct {
+	Kind                     *grains.Definition
+	Type                     *grains.EventType
+	History, Live, ForActors bool
+	ImportID                 string
+	LaggingFeeds             []string
 }
 
 // NewBatch returns an empty batch.
@@ -134,7 +142,7 @@ func (s *Service) newBatch(a *registry.App, event string) (_ *Batch, err error) 
 	}
 	b.faults = s.Apps.FaultCounter(name, b.declared, b.routed.Decider)
 	b.dropped = b.faults.Dropped()
-	b.template.Kind, b.template.Type, err = s.Grains.EventType(app.EntityKind, app.EventType)
+	b.header.Kind, b.header.Type, err = s.Grains.EventType(app.EntityKind, app.EventType)
 	return b, err
 }
 
@@ -161,7 +169,7 @@ func (b *Batch) Add(ctx context.Context, events []string, fallbackID func(int) s
 		case fault == nil:
 			b.faults.Checked(declared, nil)
 			b.warnOfNulls(json, declared)
-			b.service.Items.Add(b.app, b.header.ImportId, b.routed, row)
+			b.service.Items.Add(b.app, b.header.ImportID, b.routed, row)
 		case stored[i]:
 			row, fault = b.routed.Read(json), nil
 		default:
@@ -260,7 +268,7 @@ func (b *Batch) newEvent(json string) actors.Event {
 	}
 	m := &b.messages[0]
 	m.Type, m.Json = b.routed.Name, json
-	m.History, m.Live, m.ImportId = b.header.History, b.header.Live, b.header.ImportId
+	m.History, m.Live, m.ImportId = b.header.History, b.header.Live, b.header.ImportID
 	m.LaggingFeeds, m.ForActors = b.header.LaggingFeeds, b.header.ForActors && !m.History
 	if b.sent != nil {
 		m.Sender, m.Chain = b.sent[len(b.events)].Sender, b.sent[len(b.events)].Chain
@@ -269,8 +277,7 @@ func (b *Batch) newEvent(json string) actors.Event {
 	if len(b.payloads) < size {
 		b.payloads = make([]byte, max(size, min(size*expected, maxPayloadSlab)))
 	}
-	e := b.template
-	e.Message, e.Payload = m, b.payloads[:size:size]
+	e := actors.Event{Kind: b.header.Kind, Type: b.header.Type, Message: m, Payload: b.payloads[:size:size]}
 	_, _ = m.MarshalToSizedBufferVT(e.Payload) // it cannot fail
 	b.messages, b.payloads = b.messages[1:], b.payloads[size:]
 	return e

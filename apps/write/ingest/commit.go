@@ -112,7 +112,7 @@ func (b *Batch) outcome(ctx context.Context) (*appv1.SendEventsResponse, error) 
 	for i := range b.sent {
 		b.sent[i].Stored = b.results[i].Position
 	}
-	res := &appv1.SendEventsResponse{Undoable: b.header.ImportId != "", Warnings: b.warnings}
+	res := &appv1.SendEventsResponse{Undoable: b.header.ImportID != "", Warnings: b.warnings}
 	for i, r := range b.results {
 		switch {
 		case r.Outcome == actors.Conflict:

@@ -26,7 +26,7 @@ const idExpired = "ID_EXPIRED"
 // refuseExpired fails a call that repeats an event whose first result is no longer known. An import finds its own
 // repeats, and an actor's retries are recent.
 func (b *Batch) refuseExpired(ctx context.Context) error {
-	if b.isLoad() || b.header.ImportId != "" || b.sent != nil {
+	if b.isLoad() || b.header.ImportID != "" || b.sent != nil {
 		return nil
 	}
 	found, err := b.findExpired(ctx, func(e *actors.Event) bool { return e.Source == b.source }) // no batch id

@@ -142,7 +142,7 @@ func (b *Batch) configure(req *appv1.SendEventsRequest) error {
 	b.events = make([]actors.Event, 0, len(req.Events))
 	b.header.History = req.History
 	b.header.Live = b.header.Live && !req.History && !req.FromFile && !b.needsOrder()
-	b.header.ImportId = req.ImportId
+	b.header.ImportID = req.ImportId
 	if req.History || req.FromFile {
 		b.faults = nil
 	} else {

@@ -16,10 +16,10 @@ func (b *Batch) notesTimers() bool {
 
 // noteImport holds the timers that imports have started. It precedes and follows the commit, which may take long.
 func (b *Batch) noteImport(ctx context.Context) error {
-	if b.header.ImportId == "" || !b.notesTimers() {
+	if b.header.ImportID == "" || !b.notesTimers() {
 		return nil
 	}
-	_, err := b.service.Grains.CommitToAll(ctx, &pb.TimerNote{ImportId: b.header.ImportId}, app.TimerNotesGrain(b.app))
+	_, err := b.service.Grains.CommitToAll(ctx, &pb.TimerNote{ImportId: b.header.ImportID}, app.TimerNotesGrain(b.app))
 	return err
 }
 

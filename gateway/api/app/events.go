@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"net/http"
 	"regexp"
 	"slices"
@@ -30,8 +29,15 @@ var EventsRoute = api.Route{Pattern: "POST /apps/{app}/events/{event}",
 		return func(_, res any) (int, []byte) { return renderEvents(res.(*appv1.SendEventsResponse), batched) }, err
 	}}
 
-// eventParameters has the values that each parameter may have.
-var eventParameters = map[string][]string{"wait": {"all"}, "decisions": {"none"}, "history": {"true", "false"}}
+// eventParameters has the values that each parameter may have, and the reason for refusing others.
+var eventParameters = []struct {
+	name, reason string
+	values       []string
+}{
+	{"decisions", answer.MalformedRequest, []string{"none"}},
+	{"history", answer.MalformedRequest, []string{"true", "false"}},
+	{"wait", answer.InvalidWait, []string{"all"}},
+}
 
 // jsonLines matches the media types of NDJSON. Only they tell one line of it from a single object.
 var jsonLines = regexp.MustCompile(`(?i)^application/(x-)?(ndjson|jsonl|json-?lines)\b`)
@@ -42,13 +48,9 @@ func parseEvents(r *http.Request, body []byte, req *appv1.SendEventsRequest) (ba
 	if err != nil {
 		return false, err
 	}
-	for _, name := range slices.Sorted(maps.Keys(query)) {
-		if values := eventParameters[name]; !slices.Contains(values, query.Get(name)) {
-			reason := answer.MalformedRequest
-			if name == "wait" {
-				reason = answer.InvalidWait
-			}
-			return false, answer.Invalid(reason, name, "must be %q, or be left out", values[0])
+	for _, p := range eventParameters {
+		if query.Has(p.name) && !slices.Contains(p.values, query.Get(p.name)) {
+			return false, answer.Invalid(p.reason, p.name, "must be %q, or be left out", p.values[0])
 		}
 	}
 	req.App, req.Event, req.ListConflicts = r.PathValue("app"), r.PathValue("event"), true
@@ -58,7 +60,11 @@ func parseEvents(r *http.Request, body []byte, req *appv1.SendEventsRequest) (ba
 	}
 	req.BatchId = r.Header.Get("Idempotency-Key")
 	req.Events, err = splitEvents(body)
-	return len(req.Events) != 1 || trimBody(body)[0] == '[' || jsonLines.MatchString(r.Header.Get("Content-Type")), err
+	return len(req.Events) != 1 || trimBody(body)[0] == '[' || isJSONLines(r.Header.Get("Content-Type")), err
+}
+
+func isJSONLines(mediaType string) bool {
+	return mediaType != "application/json" && jsonLines.MatchString(mediaType)
 }
 
 // splitEvents returns the unchanged text of each value in a JSON array, or in a sequence such as NDJSON.
@@ -66,7 +72,11 @@ func splitEvents(body []byte) (events []string, _ error) {
 	if body = trimBody(body); len(body) == 0 {
 		return nil, answer.Invalid(answer.MalformedRequest, "body", "is empty; send a JSON object or an array of them")
 	}
-	d, inArray := json.NewDecoder(bytes.NewReader(body)), body[0] == '['
+	inArray := body[0] == '['
+	if !inArray && json.Valid(body) { // a decoder would allocate several times the size of a single event
+		return []string{string(body)}, nil
+	}
+	d := json.NewDecoder(bytes.NewReader(body))
 	if inArray {
 		_, _ = d.Token() // the bracket
 	}
@@ -95,7 +105,8 @@ func trimBody(body []byte) []byte {
 }
 
 func renderEvents(res *appv1.SendEventsResponse, batched bool) (int, []byte) {
-	out := appjson.Object{}.With("accepted", int64(res.Accepted)).With("duplicates", int64(len(res.Duplicates)))
+	out := make(appjson.Object, 0, 48+appjson.SizeOfDecisions(res.Decisions))
+	out = out.With("accepted", int64(res.Accepted)).With("duplicates", int64(len(res.Duplicates)))
 	if len(res.Decisions) > 0 && batched {
 		out = out.WithDecisions(res.Decisions)
 	} else if len(res.Decisions) > 0 {

@@ -50,15 +50,14 @@ var (
 // EscapeKey keeps [http.ServeMux] from redirecting a key with "//" or ".." to another key.
 func EscapeKey(u *url.URL) {
 	rest, ok := strings.CutPrefix(u.Path, RoutePrefix)
-	if !ok {
+	if !ok || strings.Count(rest, "/") < 3 {
 		return
 	}
-	if parts := strings.SplitN(rest, "/", 4); len(parts) == 4 {
-		for i, part := range parts {
-			parts[i] = strings.ReplaceAll(url.PathEscape(part), ".", "%2E")
-		}
-		u.RawPath = RoutePrefix + strings.Join(parts, "/")
+	parts := strings.SplitN(rest, "/", 4)
+	for i, part := range parts {
+		parts[i] = strings.ReplaceAll(url.PathEscape(part), ".", "%2E")
 	}
+	u.RawPath = RoutePrefix + strings.Join(parts, "/")
 }
 
 // parseQuery refuses what it does not know, because a mistyped parameter would silently change the answer.
