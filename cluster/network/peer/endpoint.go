@@ -110,9 +110,13 @@ func (p *Endpoint) SendRaft(messages []replication.Message) {
 		p.outgoing[m.To] = append(p.outgoing[m.To], transport.RaftMessage{Shard: m.Shard, M: m.M})
 	}
 	for node, batch := range p.outgoing {
+		if len(batch) == 0 {
+			continue
+		}
 		p.net.Links.Raft(node, batch)
+		clear(batch)
+		p.outgoing[node] = batch[:0]
 	}
-	clear(p.outgoing)
 }
 
 // SendInput implements [engine.Peers].

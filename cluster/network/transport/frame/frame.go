@@ -14,6 +14,7 @@ package frame
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/encoding/protowire"
@@ -104,9 +105,8 @@ func (d *Decoder) Decode(data []byte) (*Frame, error) {
 	if err != nil {
 		return nil, err
 	}
-	if count[fieldRaft] > 0 {
-		f.Raft = make([]RaftMessage, 0, count[fieldRaft])
-	}
+	f.Raft, f.Inputs = slices.Grow(f.Raft, count[fieldRaft]), slices.Grow(f.Inputs, count[fieldInputs])
+	f.Requests, f.Answers = slices.Grow(f.Requests, count[fieldRequests]), slices.Grow(f.Answers, count[fieldAnswers])
 	// Entries stay in memory for as long as Raft may send them again. They may keep a frame that is mostly theirs, but not
 	// one that is mostly something else.
 	own := raft*2 >= len(data)

@@ -150,6 +150,7 @@ func (q *Queue) Next() *Outgoing {
 		return nil
 	}
 	f := &Outgoing{}
+	f.raft = make([]item, 0, min(q.items[Raft].len(), sendItems))
 	size, count := 0, 0
 	for list := &q.items[Raft]; list.len() > 0; {
 		it := list.front()
@@ -172,6 +173,7 @@ func (q *Queue) Next() *Outgoing {
 	room := shareBytes
 	for i := range 3 {
 		class := Inputs + Class((q.turn+i)%3)
+		f.parts[class] = make([]piece, 0, min(q.items[class].len(), shareBytes/overhead))
 		for list := &q.items[class]; list.len() > 0 && room > 0 && count < sendItems; count++ {
 			it := list.front()
 			part := it.data
