@@ -161,6 +161,24 @@ func (s *limitedShop) abandon(t *testing.T, call func(context.Context)) {
 	<-free
 }
 
+func TestSlowActorIsRefusedForItsKey(t *testing.T) {
+	t.Parallel()
+	s := startLimitedShop(t)
+	s.router.stalls.Store(true)
+	go func() {
+		held := <-s.router.held
+		held.Refused, held.Why = actors.Overloaded, flow.SlowKey
+		held.Done(held)
+	}()
+	_, err := appv1.NewActorServiceClient(s.conn).CallActor(t.Context(),
+		&appv1.CallActorRequest{App: "a", Actor: "till", Key: "1", Method: "ring", RequestId: "late"})
+	keys := s.controller.RefusedKeys(time.Now())
+	want := []flow.Key{{Grain: "a/till/1", Name: "till", Actor: true}}
+	if grpcFailure(err).reason != answer.KeyOverloaded || !slices.Equal(keys, want) {
+		t.Errorf("got %v, and the refused keys are %v", err, keys)
+	}
+}
+
 func TestOnlyTheCallsOfAnAttackedKeyAreRefused(t *testing.T) {
 	t.Parallel()
 	s := startLimitedShop(t)

@@ -45,6 +45,8 @@ func (pub *publisher) admitCall(ctx context.Context, source flow.Source, events 
 		select {
 		case <-decided:
 		case <-ctx.Done():
+		}
+		if ctx.Err() != nil { // also if the call has just got a place
 			t.Abandon()
 			pub.flow.Cancel(time.Now(), t)
 			return nil, answer.Routing(context.Cause(ctx))
@@ -70,6 +72,17 @@ func overloaded(r *flow.Refusal) *answer.Refusal {
 	message := "this " + r.Key.Name + " takes more than its share of an overloaded node; this attempt has stored nothing"
 	return &answer.Refusal{Code: codes.ResourceExhausted, Reason: answer.KeyOverloaded, Message: message,
 		Metadata: []string{what, r.Key.Name}}
+}
+
+// blameKey turns a shard's refusal of a slow actor into one that names the actor. It returns other errors unchanged.
+func (pub *publisher) blameKey(err error, key flow.Key) error {
+	if err == nil || pub.flow == nil {
+		return err
+	}
+	if r := answer.Of(err); r.Reason != answer.ShardOverloaded || r.Message != flow.SlowKey {
+		return err
+	}
+	return overloaded(pub.flow.RefuseKey(time.Now(), key))
 }
 
 // finishCall is finish for the ticket of a unary write.

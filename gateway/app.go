@@ -193,7 +193,7 @@ func (pub *publisher) callActor(ctx context.Context, req *appv1.CallActorRequest
 	defer pub.finishCall(ctx, ticket)
 	res, err := app.CallActor(ctx, pub.apps.Actors, holdingRouter{pub.router, pub, ticket}, req)
 	skipLatencyIf(ticket, res.GetDeferred() || err != nil && !reachedScript(ctx, err))
-	return res, err
+	return res, pub.blameKey(err, key)
 }
 
 // authorizeMethod leaves repairs to the app's admins. Its audit record omits the arguments.

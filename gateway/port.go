@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/peer"
 
+	"github.com/granary-dev/granary/cluster/capacity/flow"
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/internal/fdlimit"
 	"github.com/granary-dev/granary/internal/retry"
@@ -34,6 +35,7 @@ type port struct {
 	tls        *tls.Config // nil without TLS
 	requireTLS bool
 
+	flow     atomic.Pointer[flow.Controller] // nil until the node has started
 	open     atomic.Int64
 	sniffers sync.WaitGroup
 	mu       sync.Mutex
@@ -82,7 +84,11 @@ func (p *port) accept(l net.Listener) error {
 			return err
 		}
 		pause = 0
-		p.take(c)
+		if p.pace(c) {
+			p.take(c)
+		} else {
+			_ = c.Close()
+		}
 	}
 }
 

@@ -2,8 +2,11 @@ package gateway
 
 import (
 	"log/slog"
+	"net"
 	"syscall"
 	"testing"
+
+	"github.com/granary-dev/granary/test/testkit"
 )
 
 func TestConnectionLimitFollowsRlimit(t *testing.T) {
@@ -19,4 +22,28 @@ func TestConnectionLimitFollowsRlimit(t *testing.T) {
 	if p.limits.Connections > 128 {
 		t.Errorf("%d connections are allowed with 256 descriptors", p.limits.Connections)
 	}
+}
+
+func TestClosedPeerIsSeenBeforeItsRequestIsRead(t *testing.T) {
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	must(err)
+	defer l.Close()
+	client, err := net.Dial("tcp", l.Addr().String())
+	must(err)
+	_, err = client.Write([]byte("POST / HTTP/1.1\r\n\r\n"))
+	must(err)
+	server, err := l.Accept()
+	must(err)
+	defer server.Close()
+	if peerClosed(server) {
+		t.Error("a client that waits counts as gone")
+	}
+	must(client.Close())
+	testkit.Eventually(t, "the client counts as gone", func() bool { return peerClosed(server) })
 }

@@ -67,6 +67,7 @@ func (g *Gateway) Attach(all *grains.Catalog, router routing.Router, cluster Clu
 	b.apps.Ingest.Paced = func(app string) routing.Router { return pacedRouter{router, pub, broker.FeederName(app)} }
 	if source, ok := cluster.(flowSource); ok {
 		pub.flow = source.Flow()
+		g.port.flow.Store(pub.flow)
 	}
 	if source, ok := cluster.(interface{ Budget() pace.Budget }); ok {
 		b.budget, pub.background = source.Budget(), source.Budget()

@@ -11,12 +11,17 @@ const (
 	usualDelay, heavyDelay = 100 * time.Millisecond, 50 * time.Millisecond
 	// A key is heavy if it has this many calls, and a quarter of what the usual pool runs at once.
 	minHeavyCalls = 16
-	// minHeavyLimit calls of heavy keys may always run.
-	minHeavyLimit = 8
+	// minHeavyLimit calls of heavy keys may run, and minYieldedLimit during an attack.
+	minHeavyLimit, minYieldedLimit = 8, 2
 	// A refused key is reported for keyShown. At most maxShownKeys are.
 	keyShown     = time.Minute
 	maxShownKeys = 64
+	// maxConnectionPause lets probes and operators connect to the slowest node.
+	maxConnectionPause = 10 * time.Millisecond
 )
+
+// SlowKey is why a shard refuses an ask whose grain has too much work waiting. It is part of the peer protocol.
+const SlowKey = "the grain takes more than its share of its shard's time; this attempt has stored nothing"
 
 // Key is a grain that a call needs, such as the card or the device of a payment.
 type Key struct {
@@ -49,7 +54,7 @@ type calls struct {
 func newCalls() calls {
 	return calls{keys: map[string]int{}, refusedKeys: map[Key]time.Time{},
 		usual: pool{delay: usualDelay, minLimit: MinCallers, limit: MinCallers},
-		heavy: pool{delay: heavyDelay, minLimit: minHeavyLimit, limit: minHeavyLimit}}
+		heavy: pool{delay: heavyDelay, minLimit: minHeavyLimit, limit: minHeavyLimit, yields: true}}
 }
 
 // Admit is [Controller.Call] for a write of a few events. It reports whether the call must wait for its ticket's Grant.
@@ -124,12 +129,22 @@ func (c *Controller) refuse(now time.Time, p *pool, heavy *Key) *Refusal {
 	if heavy == nil {
 		return &Refusal{RetryDelay: max(minRetryDelay, p.retryDelay)}
 	}
-	shown := c.calls.refusedKeys
-	if _, known := shown[*heavy]; !known && len(shown) == maxShownKeys {
-		clear(shown) // the keys that are still refused return at once
+	return c.calls.refuseKey(now, heavy)
+}
+
+// RefuseKey records that a shard has refused a call with [SlowKey].
+func (c *Controller) RefuseKey(now time.Time, key Key) *Refusal {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.calls.refuseKey(now, &key)
+}
+
+func (s *calls) refuseKey(now time.Time, key *Key) *Refusal {
+	if _, known := s.refusedKeys[*key]; !known && len(s.refusedKeys) == maxShownKeys {
+		clear(s.refusedKeys) // the keys that are still refused return at once
 	}
-	shown[*heavy] = now
-	return &Refusal{Key: heavy}
+	s.refusedKeys[*key] = now
+	return &Refusal{Key: key}
 }
 
 // dispatchCalls starts or refuses the waiting calls that it can.
@@ -192,6 +207,18 @@ func (c *Controller) Overloaded(now time.Time) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.calls.usual.overloaded(now) || c.calls.heavy.overloaded(now)
+}
+
+// ConnectionPause returns the time between two new connections. It is 0 unless callers give up during an overload. The
+// gateway then accepts one connection for each call that it answers.
+func (c *Controller) ConnectionPause(now time.Time) time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	usual := &c.calls.usual
+	if usual.mode != impatient || !usual.overloaded(now) {
+		return 0
+	}
+	return min(usual.spacing, maxConnectionPause)
 }
 
 // RefusedKeys returns some of the keys whose calls were lately refused, the latest first.

@@ -234,7 +234,7 @@ func TestAttackOnOneKeyHarmsNoOtherCaller(t *testing.T) {
 	} {
 		g, customers := newGateway(), &caller{perSecond: times(0.25), timeout: time.Second}
 		g.run(time.Second, customers)
-		for _, longest := range []time.Duration{500 * time.Millisecond, 2 * usualDelay} { // the onset, and then
+		for _, longest := range []time.Duration{2 * usualDelay, heavyDelay / 2} { // the onset, and then
 			g.run(5*time.Second, customers, bot)
 			if customers.refused+customers.late > 0 || customers.longest > longest {
 				t.Errorf("beside %+v, the customers have got %+v", bot, customers)
@@ -422,5 +422,28 @@ func TestOnlyACallThatHasWaitedIsRefusedForItsDeadline(t *testing.T) {
 	g.run(usualDelay, loop)
 	if hurried.Refusal == nil || patient.Refusal != nil || patient.state == queued || loop.refused > 0 {
 		t.Errorf("the calls have got %v and %v, and the others %+v", hurried.Refusal, patient.Refusal, loop)
+	}
+}
+
+func TestModesOfAPool(t *testing.T) {
+	g := newGateway()
+	seen := []mode{open}
+	for _, c := range []*caller{
+		{perSecond: times(0.5)},
+		{perSecond: times(1), work: 3 * callWork},
+		{perSecond: times(1), work: 3 * callWork, timeout: 50 * time.Millisecond},
+		{perSecond: times(0.5)},
+	} {
+		for range 3000 {
+			g.run(time.Millisecond, c)
+			now := g.calls.usual.mode
+			seen = slices.Compact(append(seen, now))
+			if pause := g.ConnectionPause(g.now); pause > maxConnectionPause || pause > 0 != (now == impatient) {
+				t.Fatalf("connections pause for %v in mode %d", pause, now)
+			}
+		}
+	}
+	if want := []mode{open, alert, shedding, impatient, open}; !slices.Equal(seen, want) {
+		t.Errorf("the modes were %v, want %v", seen, want)
 	}
 }

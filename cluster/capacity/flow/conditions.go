@@ -10,7 +10,7 @@ import (
 const (
 	// The queueing delay that bulk work may cause while the cluster serves calls, and otherwise. Longer queues make
 	// larger entries, which cost less CPU per event.
-	callDelay = 20 * time.Millisecond
+	callDelay = 5 * time.Millisecond
 	bulkDelay = 300 * time.Millisecond
 	// commitRounds is how many fsyncs and round trips an event may wait for without any overload: those of its own
 	// entry and of the one before, each behind a write that has already started.

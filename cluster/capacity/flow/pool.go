@@ -13,8 +13,6 @@ const (
 	burstCalls, floodCalls = 256, 2 * MinCallers
 	// If callers give up, the minimum of a limit is at most what the pool answers in slowDelay.
 	slowDelay = 250 * time.Millisecond
-	// poolInterval is short, because each call that waits makes an HTTP/1.1 client open another connection.
-	poolInterval = 100 * time.Millisecond
 	// maxWait ends a backlog that grows too slowly to be noticed otherwise.
 	maxWait = time.Second
 	// refuseFor is how long a pool stays overloaded after its last refusal.
@@ -28,14 +26,35 @@ const (
 	minRetryDelay, maxRetryDelay = 50 * time.Millisecond, time.Second
 )
 
-// pool runs as many calls at once as it answers in a short delay, and queues the others. It refuses calls instead once
-// that queue has stood for a whole interval without draining.
+// mode is the state of a pool.
+//
+//	  ┌────────────── a queue stands ───────────────┐
+//	  │                                             ▼
+//	open ◀─ a surge ─▶ alert ── it goes on ──▶ shedding ── callers give up ──▶ impatient
+//	  ▲                                             │                              │
+//	  └────────── no refusal for a second ──────────┴──────────────────────────────┘
+type mode uint8
+
+const (
+	// open queues any number of calls.
+	open mode = iota
+	// alert is open after an interval in which the backlog has surged.
+	alert
+	// shedding keeps a short queue, and refuses the other calls.
+	shedding
+	// impatient is shedding with a lower limit, so that calls are answered before their callers give up.
+	impatient
+)
+
+// pool runs as many calls at once as it answers in a short delay. Its [mode] says what becomes of the others.
 //
 // Invariant: a stalled call holds no place, so a shard without a leader or a deferred answer crowds out no other call.
 type pool struct {
 	// delay is the latency that the limit aims for, in addition to that of a commit.
 	delay    time.Duration
 	minLimit int
+	// yields makes the limit as low as keeps the CPU busy, in every mode but open. Other calls share its queues.
+	yields bool
 
 	limit int
 	// running and waiting are in order, and may have tickets that have left that state.
@@ -44,31 +63,23 @@ type pool struct {
 	active, queued, backlog int
 	// latency follows the faster calls, which have not waited for a stalled shard.
 	latency time.Duration
-	// refuseUntil is in the future during an overload.
+	mode    mode
+	// refuseUntil is when a pool that refuses calls opens again.
 	refuseUntil time.Time
 	retryDelay  time.Duration
-	// impatient says that most callers have given up at some time during this overload.
-	impatient bool
+	// spacing is the mean time between two answers in the previous interval.
+	spacing time.Duration
 
 	interval
 }
 
-// interval has the counts since a time.
-type interval struct {
-	since                     time.Time
-	startBacklog, peakBacklog int
-	// outrunBefore says that the pool was outrun in the previous interval.
-	outrunBefore bool
-	// released counts the places that became free, also by a stall.
-	released, served, abandoned, refused int
-}
-
+// overloaded reports whether the pool is shedding or impatient, even if it has not been adjusted lately.
 func (p *pool) overloaded(now time.Time) bool { return now.Before(p.refuseUntil) }
 
 // room is how many calls run or wait during an overload. A short queue fills the places that a group commit frees.
 func (p *pool) room() int {
 	room := p.limit + p.limit/4
-	if p.impatient {
+	if p.mode == impatient {
 		return room
 	}
 	return max(MinCallers, room)
@@ -159,59 +170,70 @@ func (p *pool) missesDeadline(now time.Time, t *Ticket) bool {
 	return !t.Deadline.IsZero() && now.After(t.since) && t.Deadline.Sub(now) < 2*p.latency
 }
 
-// adjust detects an overload, and ends an interval that is over.
+// adjust changes the mode, and ends an interval that is over.
 func (p *pool) adjust(now time.Time, commit time.Duration) {
 	elapsed := now.Sub(p.since)
-	over := elapsed >= poolInterval
-	if p.flooded(commit) || over && p.queueStands(now, commit) {
-		p.refuseUntil = now.Add(refuseFor)
+	if p.mode >= shedding && !p.overloaded(now) {
+		p.mode = open
 	}
-	if !over {
+	if p.mode == alert && p.backlog > floodCalls && p.trend(p.backlog) == surging && p.slow(commit) {
+		p.shed(now)
+	}
+	if elapsed < poolInterval {
 		return
 	}
-	p.impatient = p.overloaded(now) && (p.impatient || p.abandoned > p.served/2)
+	if p.queueStands(now, commit) {
+		p.shed(now)
+	}
+	switch {
+	case p.mode == shedding && p.abandoned > p.served/2:
+		p.mode = impatient
+	case p.mode == open && p.trend(p.backlog) == surging:
+		p.mode = alert
+	case p.mode == alert && p.trend(p.backlog) != surging:
+		p.mode = open
+	}
+	p.resize(elapsed, commit)
+	p.interval = interval{since: now, startBacklog: p.backlog, peakBacklog: p.backlog}
+}
+
+func (p *pool) shed(now time.Time) { p.mode, p.refuseUntil = max(p.mode, shedding), now.Add(refuseFor) }
+
+// queueStands is false for a burst, after a stall and for callers that take turns. It is also false during a stall, in
+// which calls are either fast or not answered.
+func (p *pool) queueStands(now time.Time, commit time.Duration) bool {
+	first := oldest(&p.waiting, queued)
+	switch trend := p.trend(p.backlog); {
+	case first == nil || p.served == 0 || !p.slow(commit):
+		return false
+	case p.abandoned > p.served/4:
+		return true
+	case p.backlog <= burstCalls || trend == draining:
+		return false
+	case trend == steady:
+		return now.Sub(first.since) > maxWait
+	}
+	return first.since.Before(p.since)
+}
+
+// resize derives the limit and the delays from the interval that ends.
+func (p *pool) resize(elapsed, commit time.Duration) {
 	releasedIn := func(delay time.Duration) int {
 		return int(float64(p.released) * float64(commit+delay) / float64(elapsed))
 	}
-	least, delay := p.minLimit, p.delay
-	if p.impatient {
-		least, delay = min(least, max(minHeavyLimit, releasedIn(slowDelay))), delay/4
+	switch {
+	case p.yields && p.mode != open:
+		p.limit = max(minYieldedLimit, p.limit/2, releasedIn(p.delay/4))
+	case p.mode == impatient:
+		least := min(p.minLimit, max(minHeavyLimit, releasedIn(slowDelay)))
+		p.limit = max(least, p.limit*7/8, releasedIn(p.delay/4))
+	default:
+		p.limit = max(p.minLimit, p.limit*7/8, releasedIn(p.delay))
 	}
-	p.limit = max(least, p.limit*7/8, releasedIn(delay))
+	p.spacing = elapsed / time.Duration(1+p.served)
 	if p.refused > p.served {
 		p.retryDelay = retry.Next(p.retryDelay, 2*minRetryDelay, maxRetryDelay)
 	} else {
 		p.retryDelay /= 2
 	}
-	p.interval = interval{since: now, startBacklog: p.backlog, peakBacklog: p.backlog, outrunBefore: p.outrun()}
 }
-
-// outrun reports whether most calls are answered without a stall, but calls arrive at least twice as fast.
-func (p *pool) outrun() bool {
-	return p.served > p.released/2 && !p.draining() && p.backlog-p.startBacklog > max(p.served, MinCallers/4)
-}
-
-// flooded detects a steep overload before its queue has stood for an interval.
-func (p *pool) flooded(commit time.Duration) bool {
-	return p.outrunBefore && p.outrun() && p.backlog > floodCalls && p.slow(commit)
-}
-
-// queueStands is false for a burst and after a stall, whose backlogs shrink, and for callers that take turns, whose
-// backlog is constant. It is also false during a stall, in which calls are either fast or not answered.
-func (p *pool) queueStands(now time.Time, commit time.Duration) bool {
-	first := oldest(&p.waiting, queued)
-	if first == nil || p.served == 0 || !p.slow(commit) {
-		return false
-	}
-	if p.abandoned > p.served/4 {
-		return true
-	}
-	growing := p.backlog > p.startBacklog+p.noise()
-	stood := first.since.Before(p.since)
-	return stood && p.backlog > burstCalls && !p.draining() && (growing || now.Sub(first.since) > maxWait)
-}
-
-// noise is how much a backlog varies under a constant load.
-func (p *pool) noise() int { return p.served / 8 }
-
-func (p *pool) draining() bool { return p.backlog < p.peakBacklog-p.noise() }

@@ -90,7 +90,7 @@ func (q *Queue) Admit(now int64, input any, shard Shard) any {
 	if len(q.reader.reading) == 0 {
 		return input
 	}
-	decoded, blocked := q.collect(now, input, shard), q.blocked(input)
+	decoded, blocked := q.collect(now, input, shard), q.Blocked(input)
 	if len(q.needs) == 0 && !blocked {
 		return input
 	}
@@ -123,7 +123,8 @@ func (q *Queue) acquireFurther(p *parked, chains []chain) {
 	p.chains = chains
 }
 
-func (q *Queue) blocked(input any) (blocked bool) {
+// Blocked reports whether an input would wait for a parked one.
+func (q *Queue) Blocked(input any) (blocked bool) {
 	if !q.Empty() {
 		orderKeys(input, nil, func(key uint64, _ bool) { blocked = blocked || q.holders[key] != nil })
 	}

@@ -111,10 +111,7 @@ func (r *Replica) Publish(ctx context.Context, b *actors.Batch, block bool) erro
 }
 
 func (r *Replica) offer(b *actors.Batch, stream bool) (room <-chan struct{}, err error) {
-	size := 0
-	for i := range b.Events {
-		size += len(b.Events[i].Payload) + len(b.Events[i].Transient)
-	}
+	size := sizeOf(b)
 	r.mu.Lock()
 	q := &r.inbox
 	fits := q.events == 0 || q.events+len(b.Events) <= MaxQueued && q.bytes+size <= MaxQueuedBytes

@@ -33,7 +33,7 @@ func (r *Replica) stepOrPark(now int64, in any) {
 		in = r.parked.Admit(now, in, r.machine)
 	}
 	if in != nil {
-		r.step(now, in)
+		r.stepTimed(now, in)
 	}
 }
 
@@ -50,7 +50,7 @@ func (r *Replica) resumeParked(now int64) {
 		case missing != nil && r.leading() && !r.onlyRepeats(now, p.Input):
 			r.postpone(p.Input, missing)
 		default:
-			r.step(now, p)
+			r.stepTimed(now, p)
 		}
 	}
 	r.current = nil
@@ -73,12 +73,18 @@ func (r *Replica) postpone(in any, cause error) {
 	}
 }
 
-// refuseParked answers the parked inputs once the replica no longer leads, before any later input is answered.
+// waiting reports whether an input is parked or in the fair queue.
+func (r *Replica) waiting() bool { return !r.parked.Empty() || r.fair.asks > 0 }
+
+// clearWaiting removes and returns those inputs.
+func (r *Replica) clearWaiting() []any { return append(r.parked.Clear(), r.fair.clear()...) }
+
+// refuseParked answers the waiting inputs once the replica no longer leads, before any later input is answered.
 func (r *Replica) refuseParked(now int64) {
-	if r.parked.Empty() || r.leading() {
+	if !r.waiting() || r.leading() {
 		return
 	}
-	for _, in := range r.parked.Clear() {
+	for _, in := range r.clearWaiting() {
 		if r.machine != nil {
 			r.step(now, in) // it tells the router that nothing was taken
 		} else {
@@ -87,18 +93,18 @@ func (r *Replica) refuseParked(now int64) {
 	}
 }
 
-// unfinished removes the parked inputs, and returns them between the running input and those after it.
+// unfinished removes the waiting inputs, and returns them between the running input and those after it.
 func (r *Replica) unfinished() []any {
 	running := min(1, len(r.current))
-	return slices.Concat(r.current[:running], r.parked.Clear(), r.current[running:])
+	return slices.Concat(r.current[:running], r.clearWaiting(), r.current[running:])
 }
 
-// parkedFull reports whether as many client events are parked as may be queued.
+// parkedFull reports whether as many client events are waiting as may be queued.
 func (r *Replica) parkedFull() bool {
 	events, bytes := r.parked.Size()
-	return events >= MaxQueued || bytes >= MaxQueuedBytes
+	return events+r.fair.asks >= MaxQueued || bytes+r.fair.bytes >= MaxQueuedBytes
 }
 
 // Busy reports whether the replica has accepted anything that is not yet committed, answered and delivered. Only the
 // driver may call it; others use [Replica.Quiet].
-func (r *Replica) Busy() bool { return !r.parked.Empty() || r.machine != nil && !r.machine.Quiet() }
+func (r *Replica) Busy() bool { return r.waiting() || r.machine != nil && !r.machine.Quiet() }

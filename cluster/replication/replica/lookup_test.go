@@ -35,12 +35,14 @@ type leader struct {
 	raftLog *persistence.Log
 	last    uint64
 	now     time.Duration
+	clock   int64            // of the directory, in microseconds
+	costs   map[string]int64 // of a turn, by key
 	done    []*actors.Batch
 	acks    []*actors.Ack
 }
 
 func newLeader(t *testing.T) *leader {
-	kind := mirror.Kind
+	l, kind := &leader{t: t, clock: 1}, mirror.Kind
 	kind.Handlers = append(slices.Clone(kind.Handlers), // stands for a turn that the watchdog abandons
 		grains.On(func(*grains.Turn, *probev1.Probe, *probev1.Forget) error { runtime.Goexit(); return nil }))
 	kind.Handlers = append(kind.Handlers, grains.OnRead(
@@ -50,7 +52,8 @@ func newLeader(t *testing.T) *leader {
 		func(_ *grains.Reader, _ *probev1.Probe, e *probev1.Reply) (*probev1.Reply, error) { return e, nil },
 		func(*grains.Turn, *probev1.Probe, *probev1.Reply, *probev1.Reply) error { return nil }))
 	kind.Serve = func(_ *grains.Served, _ *probev1.Probe, request []byte) ([]byte, error) { return request, nil }
-	l, system := &leader{t: t, kind: kind.MustDefine()}, actorsystem.New()
+	l.kind = kind.MustDefine()
+	system := actorsystem.New()
 	catalog, err := grains.NewCatalog(l.kind)
 	l.must(err)
 	store, err := persistence.Open(persistence.Options{Dir: "data", FS: vfs.NewMem(), Shards: 2,
@@ -58,8 +61,8 @@ func newLeader(t *testing.T) *leader {
 	l.must(err)
 	t.Cleanup(func() { system.Shutdown(); l.must(store.Close()) })
 	set, err := Open(Config{Node: 1, Standalone: true, Store: store, Logger: slog.New(slog.DiscardHandler),
-		Directory: directory.New(func() int64 { return 1 }),
-		Attach:    func(*Replica) func() { return func() {} },
+		Directory: directory.New(func() int64 { return l.clock }),
+		Attach:    func(r *Replica) func() { r.Watch = l; return func() {} },
 		Machine: func(*persistence.Index, int) actors.Config {
 			return actors.Config{Catalog: catalog, System: system, MemoryBudget: 1 << 30}
 		},

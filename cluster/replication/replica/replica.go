@@ -82,6 +82,7 @@ type Replica struct {
 	spare      []any
 	deferred   []any // waiting for the machine to lead
 	parked     *lookup.Queue
+	fair       fairQueue
 	hasLed     bool
 	restart    *restart
 	removal    *removal
@@ -117,6 +118,7 @@ func (r *Replica) Run(now int64) *Effects {
 		r.reopen(now)
 	}
 	inputs, paused := r.take(now)
+	r.fair.spent = 0
 	r.process(now, inputs)
 	if r.fx.Leading || r.fx.Unfit != nil {
 		r.elected(r.fx.Unfit)
@@ -159,6 +161,7 @@ func (r *Replica) process(now int64, inputs []any) {
 	}
 	r.current = nil
 	r.resumeParked(now)
+	r.resumeQueued(now)
 	r.step(now, r.idle())
 	r.refuseParked(now)
 }
@@ -188,7 +191,11 @@ func (r *Replica) serve(now int64, input any) {
 	switch in := input.(type) {
 	case *actors.Committed:
 		r.apply(now, in)
-	case *actors.Batch, *actors.Inbound, *actors.Settle:
+	case *actors.Batch:
+		r.stepOrQueue(now, in)
+	case actors.GiveUp:
+		r.giveUp(now, in)
+	case *actors.Inbound, *actors.Settle:
 		r.stepOrPark(now, in)
 	case actors.Tick:
 		r.startCheck(now)
@@ -293,7 +300,7 @@ func (r *Replica) Close(checkpoint bool) (err error) {
 	r.inbox.closed = true
 	r.mu.Unlock()
 	queued, _ := r.take(0)
-	for _, in := range slices.Concat(r.parked.Clear(), r.deferred, queued) {
+	for _, in := range slices.Concat(r.clearWaiting(), r.deferred, queued) {
 		r.refuse(in, actors.Unavailable, routing.ErrStopping.Error())
 	}
 	r.Reply()

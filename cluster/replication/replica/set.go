@@ -15,6 +15,7 @@ import (
 	"github.com/granary-dev/granary/cluster/replication/multiraft"
 	"github.com/granary-dev/granary/cluster/replication/split"
 	"github.com/granary-dev/granary/cluster/routing"
+	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/entry"
 	"github.com/granary-dev/granary/persistence"
 )
@@ -134,6 +135,7 @@ func (s *Set) grow(last uint64) {
 		r := &Replica{Shard: shard, set: s, cfg: &s.cfg, log: s.cfg.Logger.With("shard", shard), fx: &Effects{},
 			started: make(chan struct{})}
 		r.parked = s.Lookups.NewQueue(func() { r.Post(wakeUp{}) })
+		r.fair.lines = map[grains.Ref]*line{}
 		r.wake = s.cfg.Attach(r)
 		all = append(all, r)
 	}

@@ -133,7 +133,7 @@ func (r *Replica) publish(now int64, paused bool) {
 		r.stats, st.Progress = Stats{Abandoned: r.stats.Abandoned}, Progress{}
 	}
 	r.publishHistoryLocked()
-	st.Drained = paused && !restarting && r.parked.Empty() && (m == nil || m.Settled())
+	st.Drained = paused && !restarting && !r.waiting() && (m == nil || m.Settled())
 	r.accepting.Store(m != nil && m.Leading() && !st.Paused && !st.Evacuating)
 	r.awake.Store(restarting || m != nil && m.Awake(now))
 	q.acksWait = r.Awake() && r.Accepting() && !m.AwaitsAcks()
