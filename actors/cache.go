@@ -29,6 +29,7 @@ type grainCache struct {
 	actors    actorPool
 	memories  memories
 	nameBuf   []byte
+	keepsCold bool
 
 	suspended  map[grains.Ref]error // with the cause
 	unreported []Suspension
@@ -133,6 +134,7 @@ func (c *grainCache) passivate() (more bool) {
 		}
 		return left
 	})
+	c.trimColdStates()
 	return moreExpired || moreEvicted
 }
 
@@ -149,6 +151,7 @@ func (c *grainCache) reset() {
 	if c.leading {
 		c.empty()
 	}
+	c.keepColdStates(false)
 	c.memories, c.suspended = memories{}, map[grains.Ref]error{}
 }
 

@@ -33,7 +33,9 @@ func (c *grainCache) stored(name grains.Ref) (persistence.Head, persistence.Stat
 		return persistence.Head{Seq: state.Seq, Last: state.Snapshot.Index, Time: state.Snapshot.Time}, state, nil
 	}
 	c.nameBuf = persistence.AppendGrain(c.nameBuf[:0], "", name.Kind, name.Key)
-	return c.index.Heads.Load(c.nameBuf)
+	head, state, err := c.index.Heads.Load(c.nameBuf)
+	c.Stats.HeadLookups = c.index.Heads.Lookups
+	return head, state, err
 }
 
 // storedHead is stored without the state, which may be corrupt. It reports whether the head holds a snapshot.

@@ -17,6 +17,8 @@ type Pool struct {
 	// horizon is the last use of the newest reused grain that a full pool has displaced. Grains that have been idle for
 	// longer make room, whatever their shard.
 	horizon atomic.Uint64
+	// leaders counts the shards that keep cold states.
+	leaders atomic.Int64
 
 	mu      sync.Mutex
 	evicted [][4]uint32 // fingerprints of recently evicted grains; each bucket has the newest first

@@ -7,6 +7,8 @@ type Stats struct {
 	Evictions, Reloads uint64
 	// IndexEntries are the grains that were created without an activation.
 	IndexEntries uint64
+	// HeadLookups are the loads that have searched the store.
+	HeadLookups uint64
 	// Answers are the replies to events of this shard that later turns gave.
 	Answers uint64
 	// Reminders that fired.
@@ -34,6 +36,7 @@ func (s *Stats) Add(o Stats) {
 	s.Evictions += o.Evictions
 	s.Reloads += o.Reloads
 	s.IndexEntries += o.IndexEntries
+	s.HeadLookups += o.HeadLookups
 	s.Entries += o.Entries
 	s.Checkpoints += o.Checkpoints
 	s.Reminders += o.Reminders

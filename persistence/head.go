@@ -30,7 +30,11 @@ type Heads struct {
 	*core
 	splits *Splits
 
+	// Lookups counts the loads that have searched the store for a head.
+	Lookups uint64
+
 	changed      map[string]*headSlot // by grain
+	cache        headCache
 	filter       headFilter
 	hasSnapshots bool     // the store's format is known to allow head snapshots
 	order        []string // grains whose heads a checkpoint writes
@@ -71,6 +75,7 @@ func (x *Heads) drop(grain string) {
 	x.remove(append(key(x.shard, keyHead), grain...))
 	x.remove(append(key(x.shard, keyState), grain...))
 	delete(x.changed, grain)
+	x.cache.note([]byte(grain), nil)
 }
 
 // write adds the changed heads that PutState has not written to a checkpoint.
@@ -88,6 +93,11 @@ func (x *Heads) write(b *pebble.Batch) {
 		slot := x.changed[grain]
 		v = slot.snapshot.append(slot.append(v[:0]))
 		mustWrite(b.Set(k, v, nil)) // overwrites a head with an outdated state, if the batch has one
+		if slot.snapshot.present() {
+			x.cache.note(k[len(k)-len(grain):], v)
+		} else {
+			x.cache.note(k[len(k)-len(grain):], nil)
+		}
 	}
 	clear(x.order)
 }
@@ -137,20 +147,13 @@ func (x *Heads) Peek(grain []byte) (h Head, hasSnapshot bool, _ error) {
 // Load returns what [Heads.Get] does, and with it the newest stored state of the grain; its Seq is 0 where there is none
 // that can be read, for it can be computed from the journal. That is one look-up where the state is in the head.
 func (x *Heads) Load(grain []byte) (h Head, s State, err error) {
-	k := append(appendPrefix(x.keyBuf[:0], x.shard, keyHead), grain...)
-	x.keyBuf = k
 	slot, changed := x.changed[string(grain)]
 	if changed && slot.snapshot.present() {
 		return slot.Head, slot.snapshot.state(), nil
 	}
-	if x.filter.lacks(grain) {
-		return Head{}, State{}, nil
-	}
-	v, err := x.store.get(k)
+	v, err := x.stored(grain, changed)
 	if err == nil && v != nil {
 		h, s, err = decodeHeadWithState(v)
-	} else if err == nil && !changed {
-		x.miss()
 	}
 	if changed {
 		h, err = slot.Head, nil
@@ -238,6 +241,7 @@ func (x *Heads) PutState(grain []byte, h Head, s State, inHead bool) (inline boo
 	typ, v := byte(keyState), x.valueBuf[:0]
 	if inline {
 		typ, v = keyHead, h.append(v)
+		x.cache.note(grain, nil)
 		if changed {
 			slot.inline = true
 		} else {

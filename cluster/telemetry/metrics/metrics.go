@@ -74,6 +74,8 @@ var figures = []figure{
 	counter("activations_total", "Grains loaded.", func(r *reading) float64 { return float64(r.stats.Activations) }),
 	counter("index_entries_total", "Grains created without an activation, such as those of an app's event ids.",
 		func(r *reading) float64 { return float64(r.stats.IndexEntries) }),
+	counter("head_lookups_total", "Loads of grains that have searched the store.",
+		func(r *reading) float64 { return float64(r.stats.HeadLookups) }),
 	counter("passivations_total", "Grains evicted from memory.",
 		func(r *reading) float64 { return float64(r.stats.Passivations) }),
 	counter("evictions_total", "Grains evicted because the memory pool was full.",

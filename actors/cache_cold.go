@@ -1,0 +1,32 @@
+package actors
+
+// A cold state is the encoded head of a grain with RarelyUsed. A leader keeps those in the part of the pool that the
+// activations leave free, so that a load needs no lookup in the store (docs/adr/0007).
+
+// maxColdShare is the fraction of the pool that cold states may take.
+const maxColdShare = 2
+
+// keepColdStates starts or stops keeping them. Only leaders load grains.
+func (c *grainCache) keepColdStates(keep bool) {
+	var kinds []string
+	for _, kind := range c.cfg.Catalog.Kinds() {
+		if keep && kind.RarelyUsed && !kind.OneEvent {
+			kinds = append(kinds, kind.Name)
+		}
+	}
+	c.index.Heads.Cache(kinds)
+	switch {
+	case keep && !c.keepsCold:
+		c.residents.pool.leaders.Add(1)
+	case !keep && c.keepsCold:
+		c.residents.pool.leaders.Add(-1)
+	}
+	c.keepsCold = keep
+}
+
+// trimColdStates gives each leader an equal share, because hashing spreads such grains evenly.
+func (c *grainCache) trimColdStates() {
+	p := c.residents.pool
+	free := min(p.budget-p.Used(), p.budget/maxColdShare)
+	c.index.Heads.TrimCache(int(max(free, 0) / max(p.leaders.Load(), 1)))
+}
