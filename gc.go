@@ -6,13 +6,19 @@ import (
 	"runtime/metrics"
 )
 
-// gcHeadroom is how much garbage may accumulate between collections of a heap that is cheap to mark.
-const gcHeadroom = 384 << 20
+// The garbage that may accumulate between collections, in bytes.
+const (
+	// minHeadroom is for a small heap.
+	minHeadroom = 384 << 20
+	// cacheHeadroom is for a large heap with few pointers. That is mostly caches, but the store's has an object for each
+	// block of 2 KiB, and marking visits all of them.
+	cacheHeadroom = 1 << 30
+)
 
-// gcPercent is GOGC for a live heap. Marking delays calls, so the headroom grows with the part that has pointers. The
-// rest is mostly the store's cache, which costs nothing to mark.
+// gcPercent is GOGC for a live heap. The headroom grows with the cost of marking, so that the GC's share of the CPU does
+// not rise while the caches fill.
 func gcPercent(live, scannable uint64) int {
-	headroom := max(gcHeadroom, min(2*scannable, live))
+	headroom := max(minHeadroom, min(live, max(cacheHeadroom, 2*scannable)))
 	return int(min(max(100*headroom/max(live, 1), 25), 400))
 }
 

@@ -21,14 +21,14 @@ func TestGCFollowsTheLiveHeap(t *testing.T) {
 	}
 	paceGC()
 	await(400)
-	untouched := make([]byte, 4*gcHeadroom)
-	await(25)
+	untouched := make([]byte, 2*minHeadroom)
+	await(100)
 	runtime.KeepAlive(untouched)
 	await(400)
 }
 
 func TestGCHeadroomGrowsWithPointers(t *testing.T) {
-	const live = 3 << 30
+	const live = 6 << 30
 	for scannable, want := range map[uint64]int{0: 25, live / 4: 50, live: 100} {
 		if got := gcPercent(live, scannable); got != want {
 			t.Errorf("%d scannable bytes: GOGC is %d, want %d", scannable, got, want)
