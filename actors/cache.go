@@ -29,7 +29,6 @@ type grainCache struct {
 	actors    actorPool
 	memories  memories
 	nameBuf   []byte
-	keepsCold bool
 
 	suspended  map[grains.Ref]error // with the cause
 	unreported []Suspension
@@ -63,7 +62,7 @@ func (c *grainCache) activate(kind *grains.Definition, key string) (*activation,
 
 // admit puts an activation into memory.
 func (c *grainCache) admit(a *activation) {
-	a.actor = c.actors.take()
+	a.actor, a.memory = c.actors.take(), c.memories.take(a.name)
 	of := c.grains[a.name.Kind]
 	if of == nil {
 		of = map[string]*activation{}
@@ -140,6 +139,7 @@ func (c *grainCache) passivate() (more bool) {
 
 // drop takes an activation out of memory.
 func (c *grainCache) drop(a *activation) {
+	c.keepMemory(a)
 	c.actors.release(a)
 	c.residents.remove(a)
 	delete(c.grains[a.name.Kind], a.name.Key)
@@ -150,8 +150,8 @@ func (c *grainCache) drop(a *activation) {
 func (c *grainCache) reset() {
 	if c.leading {
 		c.empty()
+		c.dropColdStates()
 	}
-	c.keepColdStates(false)
 	c.memories, c.suspended = memories{}, map[grains.Ref]error{}
 }
 

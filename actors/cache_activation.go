@@ -19,6 +19,7 @@ type activation struct {
 	state    proto.Message
 	fault    error     // why there is no state
 	undo     *undo.Log // nil unless the grain has had a rejection recently
+	memory   memory
 
 	seq, last uint64 // of the last record, and the index of its entry
 	back      uint64 // its back pointer

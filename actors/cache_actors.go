@@ -7,7 +7,7 @@ import (
 )
 
 // maxSpareActors bounds the actors that a shard keeps for its next activations.
-const maxSpareActors = 256
+const maxSpareActors = 1024
 
 // actorPool spawns and reuses the actors of activations. Call init once; an activation then takes an actor when it
 // enters memory, and releases it when it leaves.

@@ -6,27 +6,29 @@ package actors
 // maxColdShare is the fraction of the pool that cold states may take.
 const maxColdShare = 2
 
-// keepColdStates starts or stops keeping them. Only leaders load grains.
-func (c *grainCache) keepColdStates(keep bool) {
+// keepColdStates follows the start of a leadership, because only leaders load grains.
+func (c *grainCache) keepColdStates() {
 	var kinds []string
 	for _, kind := range c.cfg.Catalog.Kinds() {
-		if keep && kind.RarelyUsed && !kind.OneEvent {
+		if kind.RarelyUsed && !kind.OneEvent {
 			kinds = append(kinds, kind.Name)
 		}
 	}
 	c.index.Heads.Cache(kinds)
-	switch {
-	case keep && !c.keepsCold:
-		c.residents.pool.leaders.Add(1)
-	case !keep && c.keepsCold:
-		c.residents.pool.leaders.Add(-1)
-	}
-	c.keepsCold = keep
+	c.residents.pool.leaders.Add(1)
+}
+
+func (c *grainCache) dropColdStates() {
+	c.index.Heads.Cache(nil)
+	c.residents.pool.leaders.Add(-1)
 }
 
 // trimColdStates gives each leader an equal share, because hashing spreads such grains evenly.
 func (c *grainCache) trimColdStates() {
+	if !c.leading {
+		return
+	}
 	p := c.residents.pool
 	free := min(p.budget-p.Used(), p.budget/maxColdShare)
-	c.index.Heads.TrimCache(int(max(free, 0) / max(p.leaders.Load(), 1)))
+	c.index.Heads.TrimCache(int(max(free, 0) / p.leaders.Load()))
 }

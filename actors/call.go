@@ -82,10 +82,9 @@ func (p Peeker) Serve(kind, key string, f func(*grains.Served, proto.Message)) e
 	if err != nil {
 		return err
 	}
-	p.shard.cache.memories.age(p.Now())
 	served := p.shard.cache.servedOf(a)
 	f(&served, a.state)
-	p.shard.cache.memories.put(a, served.Memory)
+	p.shard.cache.noteCall(a, &served)
 	return nil
 }
 

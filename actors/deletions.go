@@ -66,8 +66,8 @@ func (d *deletions) tombstone(a *activation, reason string) Result {
 		rec.Back = d.proposals.next - a.last
 	}
 	at := entry.Position{Lineage: d.index.Lineage(), Index: d.proposals.next, Ordinal: d.proposals.append(&rec)}
+	a.memory = memory{}
 	d.cache.drop(a)
-	d.cache.memories.forget(a.name)
 	next := &activation{name: a.name, keyBytes: a.keyBytes, deleted: d.proposals.next, fault: errNoKind}
 	if kind, ok := d.cfg.Catalog.Kind(a.name.Kind); ok {
 		next.kind, next.state, next.logic, next.fault = kind, kind.NewState(), d.versions.running(kind).Version, nil

@@ -84,7 +84,6 @@ func (s *server) serve(c *Call, fx *Effects) error {
 	if err != nil {
 		return err
 	}
-	s.cache.memories.age(s.journal.time)
 	c.Response = make([]byte, 0, 64*calls)
 	var call servedCall
 	var served grains.Served
@@ -130,7 +129,7 @@ func (s *server) serveOne(call servedCall, served *grains.Served, fx *Effects) (
 	*served = s.cache.servedOf(a)
 	before := s.turns.expectUndo(a)
 	response, err = kind.Serve(served, a.state, call.request)
-	s.cache.memories.put(a, served.Memory)
+	s.cache.noteCall(a, served)
 	if err != nil {
 		s.turns.reportPanic(a, "Serve", err, fx)
 	}

@@ -56,7 +56,7 @@ func TestServedMemory(t *testing.T) {
 	r.tell(actors.Folded, "a", "add 1")
 	r.wantServed("1:,0:,,1:x", "a x", "b y", "a panic", "a z")
 	r.w.now += grains.ServedMemory.Microseconds()
-	r.wantServed("1:xz", "a ")
+	r.wantServed("1:xz,0:y", "a ", "b ")
 
 	r.tell(actors.Folded, "a", "delete")
 	r.wantServed("0:,0:y", "a x", "b ")

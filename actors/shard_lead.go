@@ -57,7 +57,7 @@ func (s *Shard) begin(fx *Effects) error {
 	s.proposals.begin()
 	fx.Leading = true
 	s.audit.checkHandlers()
-	s.cache.keepColdStates(true)
+	s.cache.keepColdStates()
 	s.cache.loadSuspects()
 	if _, split, made := s.index.Splits.Parent(); made && s.index.Outbox.Delivered() <= split {
 		s.outbox.held = split

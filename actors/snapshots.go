@@ -120,5 +120,7 @@ func (s *snapshots) appendChunks(a *activation, state []byte, extensions ...entr
 	}
 	a.since, a.logged = 0, volume{}
 	s.Stats.Snapshots++
-	s.cache.resize(a, int64(len(state)))
+	if !rec.Has(entry.ExtensionHead) || a.added != 0 || a.encoded != int64(len(state)) { // else its turn has measured it
+		s.cache.resize(a, int64(len(state)))
+	}
 }

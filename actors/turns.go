@@ -118,7 +118,7 @@ func (t *turns) run(a *activation, e *grains.EventType, msg proto.Message, sende
 	}
 	in := grains.Input{Grain: a.name, Seq: rec.Seq, Now: rec.Time, EventTime: rec.EventTime, Sender: sender,
 		Seed: rerun.Seed(t.index.Lineage(), a.keyBytes), StampToken: t.hasDeleted, Reads: t.copies,
-		Memory: t.cache.memories.get(a), Retry: t.retrying}
+		Memory: t.cache.memoryOf(a), Retry: t.retrying}
 	before := t.beginUndo(a)
 	out := t.invoke(a, e, in, msg)
 	if t.postponed.allowed && errors.Is(out.Err, postpone.Err) {

@@ -1,8 +1,9 @@
 package persistence
 
-// Sizes of the filters of event ids. At ten bits an id, one new id in a hundred is looked for on disk in vain.
+// Sizes of the filters of event ids and heads. The errors of all stages add up, and each costs a lookup in the store.
+// At 16 bits per id, a full stage lets about one new id in 500 pass.
 const (
-	filterBits  = 10
+	filterBits  = 16
 	filterFirst = 4 << 10   // bytes of the first stage of a filter
 	filterMost  = 512 << 10 // bytes of the last; what comes then makes the filter worse, never wrong
 	filterProbe = 6         // bits set for an id, in one cache line

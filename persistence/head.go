@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sort"
+	"strings"
 	"sync"
 
 	"github.com/cespare/xxhash/v2"
@@ -36,12 +37,17 @@ type Heads struct {
 	changed      map[string]*headSlot // by grain
 	cache        headCache
 	filter       headFilter
-	hasSnapshots bool     // the store's format is known to allow head snapshots
-	order        []string // grains whose heads a checkpoint writes
+	hasSnapshots bool        // the store's format is known to allow head snapshots
+	slots        []*headSlot // of changed, and an empty one for each that was dropped
 }
 
 // headSlot is the head of a grain that changed since the last checkpoint.
 type headSlot struct {
+	grain string
+	headValue
+}
+
+type headValue struct {
 	Head
 	inline   bool // it is in the batch, with the state behind it
 	snapshot headSnapshot
@@ -52,9 +58,18 @@ var headSlots = sync.Pool{New: func() any { return &headSlot{} }}
 
 func (x *Heads) newSlot(grain []byte) *headSlot {
 	slot := headSlots.Get().(*headSlot)
-	x.changed[string(grain)] = slot
+	slot.grain = string(grain)
+	x.changed[slot.grain], x.slots = slot, append(x.slots, slot)
 	x.filter.note(grain)
 	return slot
+}
+
+// slot returns the changed head of a grain, or nil. That is often the newest, because a snapshot follows its record.
+func (x *Heads) slot(grain []byte) *headSlot {
+	if n := len(x.slots); n > 0 && x.slots[n-1].grain == string(grain) {
+		return x.slots[n-1]
+	}
+	return x.changed[string(grain)]
 }
 
 // apply moves the head of a grain to a numbered record. It does not read the stored head: for a grain that is seldom
@@ -65,7 +80,7 @@ func (x *Heads) apply(grain []byte, index uint64, r *entry.Record) error {
 	} else if r.Seq != head.Seq+1 {
 		return fmt.Errorf("%w: seq %d of %s/%s follows %d", entry.ErrCorrupt, r.Seq, r.Kind, r.Key, head.Seq)
 	} else {
-		*head = headSlot{Head: Head{r.Seq, index, r.Time}} // a state that was to go with the head is outdated
+		head.headValue = headValue{Head: Head{r.Seq, index, r.Time}} // a state that was to go with the head is outdated
 	}
 	return nil
 }
@@ -74,40 +89,41 @@ func (x *Heads) apply(grain []byte, index uint64, r *entry.Record) error {
 func (x *Heads) drop(grain string) {
 	x.remove(append(key(x.shard, keyHead), grain...))
 	x.remove(append(key(x.shard, keyState), grain...))
-	delete(x.changed, grain)
+	if slot := x.changed[grain]; slot != nil {
+		*slot = headSlot{}
+		delete(x.changed, grain)
+	}
 	x.cache.note([]byte(grain), nil)
 }
 
 // write adds the changed heads that PutState has not written to a checkpoint.
 func (x *Heads) write(b *pebble.Batch) {
-	x.order = x.order[:0]
-	for grain, h := range x.changed {
-		if !h.inline {
-			x.order = append(x.order, grain)
-		}
-	}
-	slices.Sort(x.order) // neighbours are cheaper to insert into the memtable
+	// Neighbours are cheaper to insert into the memtable.
+	slices.SortFunc(x.slots, func(a, b *headSlot) int { return strings.Compare(a.grain, b.grain) })
 	k, v := x.keyBuf, x.valueBuf
-	for _, grain := range x.order {
-		k = append(appendPrefix(k[:0], x.shard, keyHead), grain...)
-		slot := x.changed[grain]
+	for _, slot := range x.slots {
+		if slot.inline || slot.grain == "" {
+			continue
+		}
+		k = append(appendPrefix(k[:0], x.shard, keyHead), slot.grain...)
 		v = slot.snapshot.append(slot.append(v[:0]))
 		mustWrite(b.Set(k, v, nil)) // overwrites a head with an outdated state, if the batch has one
-		if slot.snapshot.present() {
-			x.cache.note(k[len(k)-len(grain):], v)
+		if grain := k[len(k)-len(slot.grain):]; slot.snapshot.present() {
+			x.cache.note(grain, v)
 		} else {
-			x.cache.note(k[len(k)-len(grain):], nil)
+			x.cache.note(grain, nil)
 		}
 	}
-	clear(x.order)
 }
 
 func (x *Heads) reset() {
-	for _, slot := range x.changed {
+	for _, slot := range x.slots {
 		*slot = headSlot{}
 		headSlots.Put(slot)
 	}
 	clear(x.changed)
+	clear(x.slots)
+	x.slots = x.slots[:0]
 }
 
 // headBytes is the longest head without an inline state.
@@ -245,7 +261,7 @@ func (x *Heads) PutState(grain []byte, h Head, s State, inHead bool) (inline boo
 		if changed {
 			slot.inline = true
 		} else {
-			*x.newSlot(grain) = headSlot{Head: h, inline: true}
+			x.newSlot(grain).headValue = headValue{Head: h, inline: true}
 		}
 	}
 	k := append(appendPrefix(x.keyBuf[:0], x.shard, typ), grain...)
@@ -278,10 +294,13 @@ func DecodeState(v []byte) (s State, err error) {
 	return s, nil
 }
 
-// Changed calls fn for each grain (in the form of [AppendGrain]) that got records since the last checkpoint.
+// Changed calls fn for each grain (in the form of [AppendGrain]) that got records since the last checkpoint,
+// unless its head holds a snapshot.
 func (x *Heads) Changed(fn func(grain string, seq uint64)) {
-	for g, h := range x.changed {
-		fn(g, h.Seq)
+	for _, slot := range x.slots {
+		if slot.grain != "" && !slot.snapshot.present() {
+			fn(slot.grain, slot.Seq)
+		}
 	}
 }
 

@@ -103,11 +103,11 @@ func (x *Heads) applySnapshot(index uint64, r *entry.Record, extension []byte) e
 		x.hasSnapshots = true
 	}
 	grain := x.grain(r)
-	slot := x.changed[string(grain)]
+	slot := x.slot(grain)
 	if slot == nil {
 		slot = x.newSlot(grain)
 	}
-	*slot = headSlot{
+	slot.headValue = headValue{
 		Head: Head{r.Seq, index - last.Back, r.Time - int64(last.Age)},
 		snapshot: headSnapshot{last: last, at: SnapshotPointer{r.Seq, index, r.Ordinal, r.Time}, logic: r.Logic,
 			checksum: uint32(r.Snapshot.Digest), data: r.Payload},

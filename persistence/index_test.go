@@ -242,7 +242,7 @@ func TestStateIsStoredWithCare(t *testing.T) {
 			grain := AppendGrain(nil, "", "k", "a")
 			head := Head{Seq: 70, Last: 12, Time: 6}
 			want := State{Seq: 70, Logic: 3, Snapshot: SnapshotPointer{Seq: 64, Index: 9, Ordinal: 2, Time: 5}, Data: bytes.Repeat([]byte("s"), test.size)}
-			x.Heads.changed[string(grain)] = &headSlot{Head: head}
+			x.Heads.newSlot(grain).Head = head
 			want.Inline = x.Heads.PutState(grain, head, want, true)
 			if _, got, err := x.Heads.Load(grain); err != nil || got.Seq != 0 {
 				t.Fatalf("before the checkpoint: %+v %v", got, err)
@@ -299,7 +299,7 @@ func TestLoadNeedsNoOldHead(t *testing.T) {
 		t.Fatal(err)
 	}
 	head := Head{Seq: 71, Last: 13, Time: 7}
-	x.Heads.changed[string(grain)] = &headSlot{Head: head}
+	x.Heads.newSlot(grain).Head = head
 	if h, got, err := x.Heads.Load(grain); err != nil || h != head || !same(got, beside) {
 		t.Errorf("%+v %+v %v", h, got, err)
 	}

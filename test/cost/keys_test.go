@@ -25,7 +25,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func metric(t *testing.T, server *testnode.Server, name string) (value int) {
+func metric(t *testing.T, server *testnode.Server, name string) int {
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+server.Addr()+"/metrics", nil)
 	must(t, err)
 	res, err := http.DefaultClient.Do(req)
@@ -34,9 +34,10 @@ func metric(t *testing.T, server *testnode.Server, name string) (value int) {
 	text, err := io.ReadAll(res.Body)
 	must(t, err)
 	_, rest, _ := strings.Cut(string(text), "\ngranary_"+name+" ")
+	var value float64 // a large one has an exponent
 	_, err = fmt.Sscan(rest, &value)
 	must(t, err)
-	return value
+	return int(value)
 }
 
 // permanentKeys counts the keys that contain a text, except for the results that expire with the event ids.
@@ -86,6 +87,39 @@ func TestActivationsAndKeysPerDecision(t *testing.T) {
 	for name, want := range map[string]int{"small/payment/": rounds * cards, "small/card/": cards} {
 		if got := permanentKeys(t, store, name); got != want {
 			t.Errorf("%d keys under %s, want %d", got, name, want)
+		}
+	}
+}
+
+// The cards pay for the second time, after a checkpoint has stored their heads.
+func TestWorkPerDecision(t *testing.T) {
+	const cards = 1000
+	options := node.Options{FS: vfs.NewMem(), Catalog: testapp.Catalog(), Shards: 1}
+	server := testnode.Serve(t, node.ProcessOptions{Options: options, Metrics: true})
+	client := testapp.New(t, server.Conn)
+	client.Apply(smallApp)
+	pay := func(round int) {
+		var payments []string
+		for card := range cards {
+			payments = append(payments, fmt.Sprintf(`{"id":"p%d-%d","card":"c%[2]d","device":"d%[2]d","shop":"s%d",`+
+				`"cents":1250,"at":"2025-01-0%[1]dT10:00:00Z"}`, round, card, card%10))
+		}
+		client.Send("payment", payments...)
+	}
+	ceilings := map[string]float64{"turns_total": 5.05, "snapshots_total": 3.1, "head_lookups_total": 0.05,
+		"store_wal_bytes_total": 1450}
+	pay(1)
+	testapp.Compact(t, server.Conn)
+	before := map[string]int{}
+	for name := range ceilings {
+		before[name] = metric(t, server, name)
+	}
+	pay(2)
+	for name, ceiling := range ceilings {
+		got := float64(metric(t, server, name)-before[name]) / cards
+		t.Logf("%s: %.2f", name, got)
+		if got > ceiling {
+			t.Errorf("a decision adds %.2f to %s, want at most %v", got, name, ceiling)
 		}
 	}
 }

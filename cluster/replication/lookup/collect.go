@@ -88,7 +88,11 @@ type collector struct {
 	// timeout is the default for the input's lookups.
 	timeout time.Duration
 
-	// The handlers of the previous event, which most events of a batch share.
+	// known are the handlers of the input's types of events, which are few.
+	known []knownHandlers
+}
+
+type knownHandlers struct {
 	kind, event string
 	handlers    []handler
 }
@@ -183,7 +187,7 @@ func (c *collector) reset(input any) {
 	}
 	clear(c.needs)
 	clear(c.chains)
-	c.needs, c.chains, c.kind = c.needs[:0], c.chains[:0], ""
+	c.needs, c.chains, c.known = c.needs[:0], c.chains[:0], c.known[:0]
 }
 
 // follow sets the needs that follow from an input's copies. A grain is read again only if it is required now and got
@@ -219,10 +223,14 @@ func (c *collector) follow(chains []chain, copies map[grains.Ref]grains.Copy[pro
 // handlersOf returns the OnRead handlers that may run an event. Versions after the running one count, because one may
 // be activated while the event waits.
 func (c *collector) handlersOf(shard Shard, kind, event string) []handler {
-	if kind == c.kind && event == c.event {
-		return c.handlers
+	for i := range c.known {
+		if k := &c.known[i]; k.kind == kind && k.event == event {
+			return k.handlers
+		}
 	}
-	c.kind, c.event, c.handlers = kind, event, c.handlers[:0]
+	c.known = slices.Grow(c.known, 1)[:len(c.known)+1]
+	k := &c.known[len(c.known)-1]
+	k.kind, k.event, k.handlers = kind, event, k.handlers[:0]
 	for _, version := range c.reader.reading[kind] {
 		h, ok := version.Event(event)
 		if !ok || !reads(h) {
@@ -231,12 +239,12 @@ func (c *collector) handlersOf(shard Shard, kind, event string) []handler {
 		newest, _ := c.reader.cfg.Catalog.Kind(kind)
 		switch running := shard.Running(newest); {
 		case version == running:
-			c.handlers = append(c.handlers, handler{h, makeCalls})
+			k.handlers = append(k.handlers, handler{h, makeCalls})
 		case version.Version > running.Version:
-			c.handlers = append(c.handlers, handler{h, readStates})
+			k.handlers = append(k.handlers, handler{h, readStates})
 		}
 	}
-	return c.handlers
+	return k.handlers
 }
 
 // lookupsOf takes nil for an event that could not be decoded.

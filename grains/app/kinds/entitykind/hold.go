@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/granary-dev/granary/grains"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
@@ -106,6 +108,12 @@ func holdsOf(c *grains.Served, s *pb.Entity) *holds {
 	})
 	h.seq = c.Seq
 	return h
+}
+
+// Spent reports whether new holds would do as well, so that these need not outlast the entity's passivation.
+func (h *holds) Spent(c *grains.Served, s proto.Message) bool {
+	holdsOf(c, s.(*pb.Entity))
+	return len(h.list) == 0 && h.contest == nil && !h.isBypassed(c.Now.UnixMicro())
 }
 
 // heldByOwner returns the samples that are on their way to the entity whose turn it is. An account thus sees a transfer
