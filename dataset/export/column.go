@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"time"
+	"unsafe"
 
 	"github.com/parquet-go/parquet-go"
 
@@ -139,7 +140,8 @@ func is[K any](v *sqlv1.Value) bool {
 }
 
 func toText(v *sqlv1.Value) (parquet.Value, bool) {
-	return parquet.ValueOf(v.GetText()), is[*sqlv1.Value_Text](v)
+	text := v.GetText() // the writer only copies these bytes
+	return parquet.ByteArrayValue(unsafe.Slice(unsafe.StringData(text), len(text))), is[*sqlv1.Value_Text](v)
 }
 
 func toInteger(v *sqlv1.Value) (parquet.Value, bool) {

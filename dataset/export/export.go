@@ -8,6 +8,7 @@ package export
 import (
 	"cmp"
 	"context"
+	"encoding/binary"
 	"fmt"
 	"io"
 	"os"
@@ -16,7 +17,6 @@ import (
 
 	"github.com/klauspost/compress/s2"
 	"github.com/parquet-go/parquet-go"
-	"google.golang.org/protobuf/encoding/protodelim"
 
 	"github.com/granary-dev/granary/internal/extsort"
 	"github.com/granary-dev/granary/internal/sqlvalue"
@@ -37,6 +37,8 @@ type Spool struct {
 	file    *os.File
 	buffer  *s2.Writer
 	rows    int64
+	// encoded is reused for each row. In the file, a row follows its size as a varint.
+	encoded []byte
 }
 
 // NewSpool returns an empty spool. The columns named in types must have that type. Timestamps are truncated to
@@ -71,7 +73,13 @@ func (s *Spool) Add(row *sqlv1.Row) error {
 			return fmt.Errorf("column %q, row %d: %w", c.name, s.rows, err)
 		}
 	}
-	_, err := protodelim.MarshalTo(s.buffer, row)
+	size := row.SizeVT()
+	header := binary.AppendUvarint(s.encoded[:0], uint64(size))
+	s.encoded = slices.Grow(header, size)[:len(header)+size]
+	_, err := row.MarshalToSizedBufferVT(s.encoded)
+	if err == nil {
+		_, err = s.buffer.Write(s.encoded)
+	}
 	return err
 }
 
@@ -131,8 +139,8 @@ func (s *Spool) each(ctx context.Context, progress func(rows int64), visit func(
 		if n%progressRows == 0 {
 			progress(n)
 		}
-		var row sqlv1.Row
-		err := cmp.Or(ctx.Err(), protodelim.UnmarshalOptions{MaxSize: -1}.UnmarshalFrom(in, &row))
+		row := sqlv1.Row{Values: make([]*sqlv1.Value, 0, len(s.columns))}
+		err := cmp.Or(ctx.Err(), s.read(in, &row))
 		if err == nil {
 			err = visit(&row)
 		}
@@ -141,6 +149,20 @@ func (s *Spool) each(ctx context.Context, progress func(rows int64), visit func(
 		}
 	}
 	return nil
+}
+
+// read uses the generated code, because reflection is slow for the oneof of each value.
+func (s *Spool) read(in *s2.Reader, row *sqlv1.Row) error {
+	size, err := binary.ReadUvarint(in)
+	if err != nil {
+		return err
+	}
+	s.encoded = slices.Grow(s.encoded[:0], int(size))[:size]
+	_, err = io.ReadFull(in, s.encoded)
+	if err != nil {
+		return err
+	}
+	return row.UnmarshalVT(s.encoded)
 }
 
 // writer writes one Parquet file.
