@@ -3,7 +3,6 @@ package dataset
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -11,6 +10,7 @@ import (
 	"github.com/granary-dev/granary/dataset/tabular"
 	"github.com/granary-dev/granary/grains/app/spec"
 	"github.com/granary-dev/granary/internal/excerpt"
+	"github.com/granary-dev/granary/internal/lazyregexp"
 	"github.com/granary-dev/granary/internal/spelling"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
@@ -192,7 +192,7 @@ func (a *appParser) suggestPaths(f *appField, member []string) []string {
 }
 
 // plainPath needs no quotes in YAML.
-var plainPath = regexp.MustCompile(`^[A-Za-z_][\w.]*$`)
+var plainPath = lazyregexp.MustCompile(`^[A-Za-z_][\w.]*$`)
 
 // FromText returns paths as the value of from in an app file.
 func FromText(paths []string) string {
@@ -270,7 +270,7 @@ func (a *appParser) checkMatched(t *tabular.Table) error {
 	return nil
 }
 
-var timeWord = regexp.MustCompile(`^(?:at|on|ts|dt|day|when|created)$|time|^date|date$`)
+var timeWord = lazyregexp.MustCompile(`^(?:at|on|ts|dt|day|when|created)$|time|^date|date$`)
 
 // mayBeTime reports whether a column is named like a time.
 func mayBeTime(column string) bool {

@@ -6,7 +6,6 @@ import (
 	"iter"
 	"maps"
 	"math"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,6 +16,7 @@ import (
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/grains/app/spec"
 	"github.com/granary-dev/granary/internal/extsort"
+	"github.com/granary-dev/granary/internal/lazyregexp"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
@@ -138,7 +138,7 @@ type LabelProtocol struct {
 }
 
 // failureName matches the usual names of a label that says that a payment did not go through.
-var failureName = regexp.MustCompile(`(?i)(^|_)(failed|failure|declined|refused|rejected)($|_)`)
+var failureName = lazyregexp.MustCompile(`(?i)(^|_)(failed|failure|declined|refused|rejected)($|_)`)
 
 // LabelDelay returns the time from a row to one of its labels. A failure is known at once. Any other label gets the
 // protocol's delay, because one that came too early would leak into the features.

@@ -2,13 +2,13 @@ package dataset
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
 	"strings"
 
 	"golang.org/x/text/currency"
 
 	"github.com/granary-dev/granary/dataset/tabular"
+	"github.com/granary-dev/granary/internal/lazyregexp"
 	"github.com/granary-dev/granary/internal/monetary"
 )
 
@@ -20,7 +20,7 @@ var (
 		"JP¥": "JPY", "CN¥": "CNY",
 	}
 	currencyNames = map[string]string{"yen": "JPY", "円": "JPY", "won": "KRW", "원": "KRW"}
-	symbolInName  = regexp.MustCompile(`(?:\b[A-Z]{1,2})?\p{Sc}|\bkr\b|zł|Kč`)
+	symbolInName  = lazyregexp.MustCompile(`(?:\b[A-Z]{1,2})?\p{Sc}|\bkr\b|zł|Kč`)
 	currencyWords = []string{"currency", "ccy", "curr", "währung", "waehrung", "devise", "moneda", "moeda"}
 )
 

@@ -5,11 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/granary-dev/granary/dataset/tabular"
+	"github.com/granary-dev/granary/internal/lazyregexp"
 )
 
 // entryType is what a column such as "Type" says about a row. A value with words of several classes has the last.
@@ -51,14 +51,16 @@ var (
 		creditEntry: "credit crédit crédito cr c crdt in incoming haben bij achcredit directcredit",
 	})
 
-	typeColumn = regexp.MustCompile(`^(transaction|trans|tran|tx|txn|record|event|entry|operation)?(type|kind)$|` +
+	typeColumn = lazyregexp.MustCompile(`^(transaction|trans|tran|tx|txn|record|event|entry|operation)?(type|kind)$|` +
 		`^(eventcode|reportingcategory|object|balanceimpact)$`)
 	// Every value of a sideColumn must be known.
-	sideColumn = regexp.MustCompile(`^(transaction|tx|txn)?(direction|debit(or)?credit|credit(or)?debit|drcr|crdr|dc|cd|` +
-		`cdtdbt|inout|sollhaben|afbij)(ind|indicator|flag|code|type)?$`)
-	refundColumn = regexp.MustCompile(`^(is)?(refund|return|reversal)(flag)?$`)
+	sideColumn = lazyregexp.MustCompile(
+		`^(transaction|tx|txn)?(direction|debit(or)?credit|credit(or)?debit|drcr|crdr|dc|cd|` +
+			`cdtdbt|inout|sollhaben|afbij)(ind|indicator|flag|code|type)?$`)
+	refundColumn = lazyregexp.MustCompile(`^(is)?(refund|return|reversal)(flag)?$`)
 	// A balanceColumn marks the statement of an account.
-	balanceColumn = regexp.MustCompile(`^(running|closing|account|available|ledger)?(bal|balance|saldo|solde)([a-z]{3})?$`)
+	balanceColumn = lazyregexp.MustCompile(
+		`^(running|closing|account|available|ledger)?(bal|balance|saldo|solde)([a-z]{3})?$`)
 
 	// sidePairs name a column of debits and one of credits.
 	sidePairs = [][2]string{

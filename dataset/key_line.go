@@ -2,35 +2,35 @@ package dataset
 
 import (
 	"net/netip"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/granary-dev/granary/dataset/tabular"
+	"github.com/granary-dev/granary/internal/lazyregexp"
 )
 
 const hostPattern = `[\pL\pN_-]+(?:\.[\pL\pN_-]+)+`
 
 var (
-	hostOrEmail = regexp.MustCompile(`^(?:[^\s,;|@"]*@|\*?\.)?` + hostPattern + `$`)
-	adblockHost = regexp.MustCompile(`^\|\|(` + hostPattern + `)\^$`)
-	commentLine = regexp.MustCompile(`^(?:[#;!]|//(?:\s|$)|(?i:\[adblock.*\]$)|sep=.$)`)
+	hostOrEmail = lazyregexp.MustCompile(`^(?:[^\s,;|@"]*@|\*?\.)?` + hostPattern + `$`)
+	adblockHost = lazyregexp.MustCompile(`^\|\|(` + hostPattern + `)\^$`)
+	commentLine = lazyregexp.MustCompile(`^(?:[#;!]|//(?:\s|$)|(?i:\[adblock.*\]$)|sep=.$)`)
 	// hashtag is a key, such as the order #1001, although it starts like a comment.
-	hashtag     = regexp.MustCompile(`^(?:#[\pL\pN_][\pL\pN_-]*|![^\s|-]\S*)$`)
-	cellError   = regexp.MustCompile(`^#(?:N/A|[A-Z/0]+[!?])$`)
-	commentMark = regexp.MustCompile(`\s+(?:[#;]|//)`)
+	hashtag     = lazyregexp.MustCompile(`^(?:#[\pL\pN_][\pL\pN_-]*|![^\s|-]\S*)$`)
+	cellError   = lazyregexp.MustCompile(`^#(?:N/A|[A-Z/0]+[!?])$`)
+	commentMark = lazyregexp.MustCompile(`\s+(?:[#;]|//)`)
 	// wordComment is a comment after any word. "Store #12" has none.
-	wordComment = regexp.MustCompile(`^\S+\s+#\s+\pL`)
-	quotedKey   = regexp.MustCompile(`^"(?:[^"]|"")*"$`)
+	wordComment = lazyregexp.MustCompile(`^\S+\s+#\s+\pL`)
+	quotedKey   = lazyregexp.MustCompile(`^"(?:[^"]|"")*"$`)
 	// dnsRule is a line for dnsmasq, Unbound or a zone file.
-	dnsRule = regexp.MustCompile(`^(?:(?:address|server|local)=/|local-(?:zone|data):|` +
+	dnsRule = lazyregexp.MustCompile(`^(?:(?:address|server|local)=/|local-(?:zone|data):|` +
 		`[\w*.-]+\s+(?:\d+\s+)?(?:IN\s+)?(?:CNAME\s|(?:A|AAAA)\s+(?:\d+\.\d+\.|\w*:)))`)
 	// countedHost is in lower case, unlike a merchant such as "Shop.com 1234".
-	countedHost = regexp.MustCompile(`^[a-z\d_*@.+-]+\.[a-z][a-z\d-]+\s+[\d.]+$`)
+	countedHost = lazyregexp.MustCompile(`^[a-z\d_*@.+-]+\.[a-z][a-z\d-]+\s+[\d.]+$`)
 
 	sinkholes = []string{"0.0.0.0", "127.0.0.1", "::", "::1"}
 	// ownHosts are the names with which every hosts file starts.
-	ownHosts = regexp.MustCompile(`^(?:local|localhost|localhost\.localdomain|broadcasthost|ip6-[a-z]+|0\.0\.0\.0)$`)
+	ownHosts = lazyregexp.MustCompile(`^(?:local|localhost|localhost\.localdomain|broadcasthost|ip6-[a-z]+|0\.0\.0\.0)$`)
 )
 
 func isAddress(text string) bool {

@@ -5,25 +5,25 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/granary-dev/granary/dataset/tabular"
 	"github.com/granary-dev/granary/grains/app/plan"
+	"github.com/granary-dev/granary/internal/lazyregexp"
 )
 
 // ListKeyField is the field that has the keys of a list.
 const ListKeyField = "key"
 
 var (
-	markup = regexp.MustCompile(`(?i)<(?:!doctype|!--|\?xml|(?:html|head|body|title|meta|script)[\s>]|/\w+>)`)
+	markup = lazyregexp.MustCompile(`(?i)<(?:!doctype|!--|\?xml|(?:html|head|body|title|meta|script)[\s>]|/\w+>)`)
 	// printedHeader starts the table in which the CLI shows a named list.
-	printedHeader = regexp.MustCompile(`^KEY +VALUES$`)
+	printedHeader = lazyregexp.MustCompile(`^KEY +VALUES$`)
 	// Only the name of its column tells a prefix length from a count.
-	prefixName   = regexp.MustCompile(`(?i)mask|prefix|cidr|subnet|bits|len`)
-	prefixLength = regexp.MustCompile(`^/?\d{1,3}$`)
+	prefixName   = lazyregexp.MustCompile(`(?i)mask|prefix|cidr|subnet|bits|len`)
+	prefixLength = lazyregexp.MustCompile(`^/?\d{1,3}$`)
 )
 
 // KeyList describes the file of a block list or a named list. Without columns, the file has a key on each line and no

@@ -6,26 +6,26 @@ import (
 	"fmt"
 	"math"
 	"math/big"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/granary-dev/granary/dataset/tabular"
+	"github.com/granary-dev/granary/internal/lazyregexp"
 	"github.com/granary-dev/granary/internal/monetary"
 )
 
 const maxCents = 1e12
 
 var (
-	scaledUnit = regexp.MustCompile(
+	scaledUnit = lazyregexp.MustCompile(
 		`(?i)(^|[^a-z])(thousands?|millions?|micros|millis|milliunits|nanos|000s?|1000s?)([^a-z]|$)|\([$€£]?k\)`)
 	unitColumns = strings.Fields("amountunit amountunits exponent currencyexponent amountexponent minorunit minorunits " +
 		"decimals decimalplaces")
 	// apiColumns, nestedName and apiID occur in the objects of payment APIs, which count in minor units.
 	apiColumns = strings.Fields("object entity livemode pspReference amount_captured")
-	nestedName = regexp.MustCompile(`^\w+(\.\w+)+$`)
-	apiID      = regexp.MustCompile(`^(ch|pi|py)_|^[a-z]{2,5}_[A-Za-z0-9]{14,}$`)
+	nestedName = lazyregexp.MustCompile(`^\w+(\.\w+)+$`)
+	apiID      = lazyregexp.MustCompile(`^(ch|pi|py)_|^[a-z]{2,5}_[A-Za-z0-9]{14,}$`)
 )
 
 func inMinorUnits(column, unit string) bool {

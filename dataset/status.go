@@ -1,11 +1,11 @@
 package dataset
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/granary-dev/granary/dataset/tabular"
+	"github.com/granary-dev/granary/internal/lazyregexp"
 )
 
 type status int
@@ -30,11 +30,11 @@ var (
 	})
 
 	// Every value of a statusColumn must be known. A looseColumn may be about something else, such as a US state.
-	statusColumn = regexp.MustCompile(`^(transaction|payment)(state|result)$|^responsecode$|` +
+	statusColumn = lazyregexp.MustCompile(`^(transaction|payment)(state|result)$|^responsecode$|` +
 		`^(transaction|trans|tx|txn|payment|charge|financial|auth|authori[sz]ation)?status$`)
-	looseColumn = regexp.MustCompile(`^(state|result|resultcode|outcome|orderstatus)$`)
+	looseColumn = lazyregexp.MustCompile(`^(state|result|resultcode|outcome|orderstatus)$`)
 	// The name of a flagColumn is a status, which applies if its value is true.
-	flagColumn = regexp.MustCompile(
+	flagColumn = lazyregexp.MustCompile(
 		`^(?:is)?(success|successful|succeeded|paid|captured|approved|failed|declined|voided|cancell?ed|pending|refunded)$`)
 )
 

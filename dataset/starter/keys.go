@@ -5,8 +5,9 @@ import (
 	"maps"
 	"math"
 	"net/netip"
-	"regexp"
 	"slices"
+
+	"github.com/granary-dev/granary/internal/lazyregexp"
 )
 
 const (
@@ -100,7 +101,7 @@ type format struct {
 
 var formats = [...]format{
 	{"email addresses", "domain", "%s.lowerAscii().split('@')[1]",
-		regexp.MustCompile(`^[^@\s]+@[^@\s]+\.[^@\s]+$`).MatchString},
+		lazyregexp.MustCompile(`^[^@\s]+@[^@\s]+\.[^@\s]+$`).MatchString},
 	{"IP addresses", "net", "subnet(%s, 24, 48)", isAddress},
 }
 

@@ -1,20 +1,20 @@
 package starter
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/granary-dev/granary/dataset/tabular"
 	"github.com/granary-dev/granary/grains/app/spec"
+	"github.com/granary-dev/granary/internal/lazyregexp"
 )
 
 // hasMembers is the reason for leaving out an object whose members are columns. It is not reported.
 const hasMembers = "an object"
 
 // flattened matches a header that a tool has made from a nested member.
-var flattened = regexp.MustCompile(`^[A-Za-z_]\w*(\.\w+)+$`)
+var flattened = lazyregexp.MustCompile(`^[A-Za-z_]\w*(\.\w+)+$`)
 
 // describeNested marks the JSON members that hold others, and those around the row of a Debezium change record.
 func (d *Draft) describeNested(t *tabular.Table) {

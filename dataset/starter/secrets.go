@@ -2,11 +2,11 @@ package starter
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/granary-dev/granary/internal/excerpt"
+	"github.com/granary-dev/granary/internal/lazyregexp"
 )
 
 // What a column holds that should not be stored.
@@ -20,15 +20,15 @@ const (
 const minCards = 5
 
 var (
-	longNumber = regexp.MustCompile(`^\d{13,19}$`)
+	longNumber = lazyregexp.MustCompile(`^\d{13,19}$`)
 	// The prefixes tell cards from IMEIs and other numbers with the same check digit.
-	cardNumber = regexp.MustCompile(`^([2-68]\d{15}|[3-6]\d{16,18}|3[47]\d{13}|3[0689]\d{12}|4\d{12})$`)
+	cardNumber = lazyregexp.MustCompile(`^([2-68]\d{15}|[3-6]\d{16,18}|3[47]\d{13}|3[0689]\d{12}|4\d{12})$`)
 	cardMarks  = strings.NewReplacer(" ", "", "-", "", ",", "", ".", "", "'", "", "\u00a0", "")
-	track      = regexp.MustCompile(`^(%?B\d{13,19}\^|;?\d{13,19}=\d{7})`)
+	track      = lazyregexp.MustCompile(`^(%?B\d{13,19}\^|;?\d{13,19}=\d{7})`)
 	// A "pin code" is a postal code in India.
-	securityName = regexp.MustCompile(
+	securityName = lazyregexp.MustCompile(
 		`cv[vc]|\b(cv2|cvn|cvd|csc|cav2)\b|\bpin$|\bsec(urity)? ?(code|number)|\bcard ?(code|cid|verification)`)
-	securityCode = regexp.MustCompile(`^\d{3,4}$`)
+	securityCode = lazyregexp.MustCompile(`^\d{3,4}$`)
 )
 
 // secret returns what a column holds that should not be stored, or "".

@@ -1,12 +1,12 @@
 package starter
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/granary-dev/granary/dataset"
 	"github.com/granary-dev/granary/dataset/tabular"
+	"github.com/granary-dev/granary/internal/lazyregexp"
 )
 
 // kind is what the values of a key stand for. Entities are listed in this order.
@@ -58,12 +58,13 @@ var (
 	groupingWords = strings.Fields("type kind status state category class group segment channel method mode reason " +
 		"result response country region city branch currency ccy language brand network protocol port product item " +
 		"basket cart order invoice session")
-	codeWord  = regexp.MustCompile(`^((zip|postal|plz|mcc|sic|naics|iin|eci|sku)\d?|last4|[a-z]+(code|type))$`)
+	codeWord  = lazyregexp.MustCompile(`^((zip|postal|plz|mcc|sic|naics|iin|eci|sku)\d?|last4|[a-z]+(code|type))$`)
 	cardWords = strings.Fields("card cc pan cardnumber cardno ccnum creditcard")
 	// fromWords and toWords name the two sides of an event.
 	fromWords   = strings.Fields("from source src sender payer debtor orig origin originator")
 	toWords     = strings.Fields("to target dst dest destination receiver recipient payee beneficiary creditor")
-	outcomeWord = regexp.MustCompile(`^(is|has)?(fraud.*|chargebacks?|chargedback|cbk|disputed?|refunded|label(l?ed)?)$`)
+	outcomeWord = lazyregexp.MustCompile(
+		`^(is|has)?(fraud.*|chargebacks?|chargedback|cbk|disputed?|refunded|label(l?ed)?)$`)
 )
 
 func (c *column) isUsual(field string) bool {

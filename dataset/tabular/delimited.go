@@ -5,9 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/granary-dev/granary/internal/lazyregexp"
 )
 
 var (
@@ -16,7 +17,7 @@ var (
 	errTooWide    = errors.New("more than 16,384 columns; remove unused ones, or check --delimiter")
 
 	// decoration matches the rules and row counts of SQL shells.
-	decoration = regexp.MustCompile(`^(?:[-+|,;:\s]*---[-+|,;:\s]*|\(\d+ rows?( affected)?\)|` +
+	decoration = lazyregexp.MustCompile(`^(?:[-+|,;:\s]*---[-+|,;:\s]*|\(\d+ rows?( affected)?\)|` +
 		`\d+ rows? (in set.*|selected\.)|Completion time: .*)$`)
 )
 

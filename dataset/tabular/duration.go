@@ -4,12 +4,13 @@ import (
 	"cmp"
 	"fmt"
 	"math/big"
-	"regexp"
 	"strings"
 	"time"
+
+	"github.com/granary-dev/granary/internal/lazyregexp"
 )
 
-var elapsedTime = regexp.MustCompile(`^(-?\d+):([0-5]\d):([0-5]\d(?:\.\d+)?)$`)
+var elapsedTime = lazyregexp.MustCompile(`^(-?\d+):([0-5]\d):([0-5]\d(?:\.\d+)?)$`)
 
 // Duration parses a length of time.
 func (r *Row) Duration(c *Column) time.Duration {

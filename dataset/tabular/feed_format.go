@@ -3,9 +3,10 @@ package tabular
 import (
 	"cmp"
 	"math"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/granary-dev/granary/internal/lazyregexp"
 )
 
 // feedFormat describes the export of one shop system. Columns go by their normalized names.
@@ -85,7 +86,7 @@ var feedFormats = []*feedFormat{{
 // GoogleMerchant is the [Feed.Format] in which the column of groups is optional.
 const GoogleMerchant = "Google Merchant"
 
-var commaSeparated = regexp.MustCompile(`(?:\\,|[^,])+`)
+var commaSeparated = lazyregexp.MustCompile(`(?:\\,|[^,])+`)
 
 // splitAtCommas leaves a comma that follows a backslash in its value.
 func splitAtCommas(text string) (values []string) {
@@ -95,7 +96,7 @@ func splitAtCommas(text string) (values []string) {
 	return values
 }
 
-var productType = regexp.MustCompile(`(?:, |[^,])+`)
+var productType = lazyregexp.MustCompile(`(?:, |[^,])+`)
 
 // splitProductTypes leaves a comma before a space in its value, as in "Food, Beverages & Tobacco".
 func splitProductTypes(text string) []string {

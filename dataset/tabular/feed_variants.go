@@ -2,10 +2,11 @@ package tabular
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/granary-dev/granary/internal/lazyregexp"
 )
 
 // variantField is a field of merged products whose column has a value for each variant.
@@ -79,7 +80,7 @@ func (r *Row) Variants(c *Column) (cells []string, ok bool) {
 	return cells, true
 }
 
-var optionColumn = regexp.MustCompile(`(?i)^attribute.?\d+.?value`)
+var optionColumn = lazyregexp.MustCompile(`(?i)^attribute.?\d+.?value`)
 
 // collectOptions notes which values of WooCommerce's attributes can be bought. A variation may number its attributes
 // differently from its product, so the column does not matter.

@@ -5,25 +5,25 @@ import (
 	"errors"
 	"fmt"
 	"math/big"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
 
 	"github.com/granary-dev/granary/internal/excerpt"
+	"github.com/granary-dev/granary/internal/lazyregexp"
 	"github.com/granary-dev/granary/internal/shell"
 )
 
 const maxConditionBytes = 4096
 
 var (
-	conditionParts = regexp.MustCompile(`(?s)^\s*("[^"]*"|'[^']*'|[^=!<>~]+?)\s*(==|!=|<>|<=|>=|!~|=|<|>|~)(.*)$`)
-	operandParts   = regexp.MustCompile(`(?s)^\s*(?:"([^"]*)"|'([^']*)'|((?:[^|"'=<>][^|"=<>]*?)??))\s*(\||$)`)
-	plainNumber    = regexp.MustCompile(`^-?\d+(\.\d+)?$`)
-	isoDate        = regexp.MustCompile(`^\d{4}-\d\d-\d\d`)
-	wordValue      = regexp.MustCompile(`^\pL[\pL _-]{3,}$`)
-	shellSafe      = regexp.MustCompile(`^[\w=+.,:/@-]+$`)
+	conditionParts = lazyregexp.MustCompile(`(?s)^\s*("[^"]*"|'[^']*'|[^=!<>~]+?)\s*(==|!=|<>|<=|>=|!~|=|<|>|~)(.*)$`)
+	operandParts   = lazyregexp.MustCompile(`(?s)^\s*(?:"([^"]*)"|'([^']*)'|((?:[^|"'=<>][^|"=<>]*?)??))\s*(\||$)`)
+	plainNumber    = lazyregexp.MustCompile(`^-?\d+(\.\d+)?$`)
+	isoDate        = lazyregexp.MustCompile(`^\d{4}-\d\d-\d\d`)
+	wordValue      = lazyregexp.MustCompile(`^\pL[\pL _-]{3,}$`)
+	shellSafe      = lazyregexp.MustCompile(`^[\w=+.,:/@-]+$`)
 
 	errCondition = errors.New("want COLUMN=VALUE, with =, !=, ~, !~, <, <=, > or >=; separate alternatives with |, " +
 		"put quotes around a value with operators, and repeat the flag for more conditions")

@@ -6,19 +6,20 @@ import (
 	"encoding/json"
 	"errors"
 	"maps"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/granary-dev/granary/internal/lazyregexp"
 )
 
 const maxDepth = 4
 
 var (
-	jsonObject  = regexp.MustCompile(`^\{\s*("|\}|$)`)
-	jsonArray   = regexp.MustCompile(`^\[\s*(\{|\]|$)`)
-	stringOrNaN = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|NaN`)
+	jsonObject  = lazyregexp.MustCompile(`^\{\s*("|\}|$)`)
+	jsonArray   = lazyregexp.MustCompile(`^\[\s*(\{|\]|$)`)
+	stringOrNaN = lazyregexp.MustCompile(`"(?:[^"\\]|\\.)*"|NaN`)
 )
 
 // withoutNaN replaces Python's missing number with null.

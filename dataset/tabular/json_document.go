@@ -6,17 +6,18 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/granary-dev/granary/internal/lazyregexp"
 )
 
 var (
-	arrayOfObjects = regexp.MustCompile(`^\[\s*[{\]]`)
+	arrayOfObjects = lazyregexp.MustCompile(`^\[\s*[{\]]`)
 	// These match the normalized names of a page's position and of its rows.
-	pagingMember = regexp.MustCompile(`(hasmore|hasnext(page)?|cursor|pagetoken|next(page|link|token|url)?|` +
+	pagingMember = lazyregexp.MustCompile(`(hasmore|hasnext(page)?|cursor|pagetoken|next(page|link|token|url)?|` +
 		`pagination|paging|perpage|pagesize|total(pages|count|results))$|^(page|offset)$`)
-	rowsMember = regexp.MustCompile(`(data|rows|records|results|value|hits|edges)$`)
+	rowsMember = lazyregexp.MustCompile(`(data|rows|records|results|value|hits|edges)$`)
 	errStopped = errors.New("stopped")
 )
 

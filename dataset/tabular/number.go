@@ -2,22 +2,23 @@ package tabular
 
 import (
 	"cmp"
-	"regexp"
 	"strconv"
 	"strings"
 	"unicode"
 
 	"golang.org/x/text/width"
+
+	"github.com/granary-dev/granary/internal/lazyregexp"
 )
 
 var (
 	// A number with a decimal point, grouped in threes or in the Indian way.
-	pointNumber = regexp.MustCompile(
+	pointNumber = lazyregexp.MustCompile(
 		`^((\d+|[1-9]\d{0,2}((,\d{3})+|( \d{3})+)|[1-9]\d?(,\d\d)+,\d{3})(\.\d*)?|\.\d+)([eE][-+]?\d{1,3})?$`)
-	currencyMark = regexp.MustCompile(`^([A-Z]{3}|[A-Z]{0,2}\p{Sc}|kr|zł|Kč)$`)
+	currencyMark = lazyregexp.MustCompile(`^([A-Z]{3}|[A-Z]{0,2}\p{Sc}|kr|zł|Kč)$`)
 	// Excel's accounting format shows zero as a dash beside the currency.
-	accountingZero = regexp.MustCompile(`^(?:(\D+?) *[-–]|[-–] *(\D+))$`)
-	sideMark       = regexp.MustCompile(`(?i)^(?:(dr|db|cr)\.? *([^a-z].*)|(.*[^a-z])(dr|db|cr)\.?)$`)
+	accountingZero = lazyregexp.MustCompile(`^(?:(\D+?) *[-–]|[-–] *(\D+))$`)
+	sideMark       = lazyregexp.MustCompile(`(?i)^(?:(dr|db|cr)\.? *([^a-z].*)|(.*[^a-z])(dr|db|cr)\.?)$`)
 
 	plainMarks = strings.NewReplacer("\u00a0", " ", "\u202f", " ", "\u2009", " ", "'", " ", "’", " ", "−", "-")
 	swapMarks  = strings.NewReplacer(".", ",", ",", ".")

@@ -1,7 +1,6 @@
 package tabular
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -10,10 +9,12 @@ import (
 	"github.com/parquet-go/parquet-go"
 	"github.com/parquet-go/parquet-go/deprecated"
 	"github.com/parquet-go/parquet-go/format"
+
+	"github.com/granary-dev/granary/internal/lazyregexp"
 )
 
 // listItem matches the levels that Parquet writers put between a list and its items.
-var listItem = regexp.MustCompile(`\.(list\.(element|item)|bag\.array(_element)?|array)$`)
+var listItem = lazyregexp.MustCompile(`\.(list\.(element|item)|bag\.array(_element)?|array)$`)
 
 // parquetLeaf is a column as Parquet stores it. Within a list, its cell is an array of its values that are not null,
 // which suits a repeated protobuf field.

@@ -2,12 +2,13 @@ package tabular
 
 import (
 	"encoding/json"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/granary-dev/granary/internal/lazyregexp"
 )
 
-var jsonValues = regexp.MustCompile(`^\s*\[\s*("|\d+\s*[,\]])`)
+var jsonValues = lazyregexp.MustCompile(`^\s*\[\s*("|\d+\s*[,\]])`)
 
 // openLines makes a row with one cell of each line that is not empty.
 func (t Table) openLines(text source) (*Table, error) {

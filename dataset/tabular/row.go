@@ -3,7 +3,6 @@ package tabular
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode"
@@ -12,6 +11,7 @@ import (
 	"github.com/parquet-go/parquet-go"
 
 	"github.com/granary-dev/granary/internal/excerpt"
+	"github.com/granary-dev/granary/internal/lazyregexp"
 )
 
 var (
@@ -20,10 +20,10 @@ var (
 	nulls     = append([]string{"null", "NA", "N/A", "n/a", "NaN", "nan", "NaT", "None", "-"}, textNulls...)
 
 	formulaErrors = []string{"#REF!", "#VALUE!", "#NAME?", "#DIV/0!", "#NUM!", "#NULL!", "#ERROR!"}
-	roundedID     = regexp.MustCompile(`^\d([.,]\d+)?[eE]\+\d+$`)
-	totalLabel    = regexp.MustCompile(`(?i)^((grand |sub-?)?totals?|sum|summe|gesamt)( ?[:(].*)?$`)
+	roundedID     = lazyregexp.MustCompile(`^\d([.,]\d+)?[eE]\+\d+$`)
+	totalLabel    = lazyregexp.MustCompile(`(?i)^((grand |sub-?)?totals?|sum|summe|gesamt)( ?[:(].*)?$`)
 	// groupedID has at least five groups, because an IP address has four.
-	groupedID = regexp.MustCompile(`^[1-9]\d{0,2}([,.\x{a0}\x{202f}]\d{3}){4,}$`)
+	groupedID = lazyregexp.MustCompile(`^[1-9]\d{0,2}([,.\x{a0}\x{202f}]\d{3}){4,}$`)
 )
 
 const (

@@ -3,24 +3,25 @@ package tabular
 import (
 	"cmp"
 	"math/big"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
 
 	"golang.org/x/text/width"
+
+	"github.com/granary-dev/granary/internal/lazyregexp"
 )
 
 var (
-	numericTime = regexp.MustCompile(`^\d{1,19}([.,]\d{1,18})?$`)
-	compactTime = regexp.MustCompile(
+	numericTime = lazyregexp.MustCompile(`^\d{1,19}([.,]\d{1,18})?$`)
+	compactTime = lazyregexp.MustCompile(
 		`^((?:19|20)\d\d)(\d\d)(\d\d)(?:[T _-]?(\d\d):?(\d\d):?(\d\d(?:\.\d+)?)?(Z|[-+][\d:]+)?)?$`)
 	// The groups are: date, hour, minute, second, fraction, AM or PM, and the rest.
-	clockTime = regexp.MustCompile(
+	clockTime = lazyregexp.MustCompile(
 		`(?i)^(.*?)(?:T|,? +(?:at )?|[_:])(\d\d?):(\d\d)(?::(\d\d)(?:[.,](\d{1,9}))?)? *(?:([ap])\.?m\b\.?)? *(.*)$`)
 	// Oracle, Db2 and Nordic spreadsheets write 09.15.00.
-	dottedClock  = regexp.MustCompile(`^(\S{6,})[ -](\d\d?)\.(\d\d)(?:\.(\d\d))?(.*)$`)
-	trailingYear = regexp.MustCompile(`(^| )\d{4}$`)
+	dottedClock  = lazyregexp.MustCompile(`^(\S{6,})[ -](\d\d?)\.(\d\d)(?:\.(\d\d))?(.*)$`)
+	trailingYear = lazyregexp.MustCompile(`(^| )\d{4}$`)
 
 	timeUnits = map[string]time.Duration{
 		"s": time.Second, "ms": time.Millisecond, "us": time.Microsecond, "ns": 1,

@@ -7,10 +7,11 @@ import (
 	"fmt"
 	"io"
 	"path"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/granary-dev/granary/internal/lazyregexp"
 )
 
 const (
@@ -25,7 +26,7 @@ const (
 
 var (
 	errLongRow  = errors.New("a row or cell is longer than 1 MiB")
-	escapedChar = regexp.MustCompile(`_x[0-9A-Fa-f]{4}_`)
+	escapedChar = lazyregexp.MustCompile(`_x[0-9A-Fa-f]{4}_`)
 )
 
 // workbook reads the cell values of an xlsx file (ECMA-376) as a stream. A general library would add megabytes to the

@@ -3,19 +3,20 @@ package tabular
 import (
 	"encoding/xml"
 	"math"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/granary-dev/granary/internal/lazyregexp"
 )
 
 var (
 	// formatLiteral matches what a number format shows as written, and its colors, conditions and locales.
-	formatLiteral  = regexp.MustCompile(`"[^"]*"|\[[^\]]*\]|[\\_*].|(?i:general)`)
-	formatElapsed  = regexp.MustCompile(`(?i)^\[(h+|m+|s+)\]$`)
-	formatPadding  = regexp.MustCompile(`[_*].`)
-	formatCurrency = regexp.MustCompile(`\[\$([^-\]]*)[^\]]*\]|" *([^"]*?) *"|([A-Z]{0,2}\p{Sc})`)
+	formatLiteral  = lazyregexp.MustCompile(`"[^"]*"|\[[^\]]*\]|[\\_*].|(?i:general)`)
+	formatElapsed  = lazyregexp.MustCompile(`(?i)^\[(h+|m+|s+)\]$`)
+	formatPadding  = lazyregexp.MustCompile(`[_*].`)
+	formatCurrency = lazyregexp.MustCompile(`\[\$([^-\]]*)[^\]]*\]|" *([^"]*?) *"|([A-Z]{0,2}\p{Sc})`)
 )
 
 // cellStyle is what a number format adds to the meaning of a number.

@@ -5,18 +5,19 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strings"
 
 	"golang.org/x/text/encoding/htmlindex"
+
+	"github.com/granary-dev/granary/internal/lazyregexp"
 )
 
 // merchantSpace ends the namespace of Google Merchant, whose elements win over those of RSS and Atom.
 const merchantSpace = "base.google.com/ns/1.0"
 
 var (
-	xmlFeed = regexp.MustCompile(`(?s)^\s*(<\?.*?\?>\s*|<!--.*?-->\s*)*<(rss|feed)[\s>]`)
+	xmlFeed = lazyregexp.MustCompile(`(?s)^\s*(<\?.*?\?>\s*|<!--.*?-->\s*)*<(rss|feed)[\s>]`)
 
 	errXMLTooLong = errors.New("an element is longer than 1 MiB")
 )

@@ -2,22 +2,23 @@ package tabular
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/granary-dev/granary/internal/lazyregexp"
 )
 
 var (
-	zoneName   = regexp.MustCompile(`^[A-Z]\w+(/[A-Z][-+\w]+)+$`)
-	cityName   = regexp.MustCompile(`^[A-Z][a-z]+( [A-Z][a-z]+)?$`)
-	zoneOffset = regexp.MustCompile(
+	zoneName   = lazyregexp.MustCompile(`^[A-Z]\w+(/[A-Z][-+\w]+)+$`)
+	cityName   = lazyregexp.MustCompile(`^[A-Z][a-z]+( [A-Z][a-z]+)?$`)
+	zoneOffset = lazyregexp.MustCompile(
 		`^(?:UTC|GMT)? ?([-+])([01]?\d)(?::?([0-5]\d))?(?: [A-Z]+| \(.*\)|\[.*\])?$`)
-	zoneColumn = regexp.MustCompile(`^(.*?)(?:timezone(?:name|id|offset)?|(?:utc|gmt|tz)offset)$`)
+	zoneColumn = lazyregexp.MustCompile(`^(.*?)(?:timezone(?:name|id|offset)?|(?:utc|gmt|tz)offset)$`)
 	// headerRemark matches the brackets in "Created (UTC)".
-	headerRemark = regexp.MustCompile(`[(\[](?:in )?(.*)[)\]]`)
+	headerRemark = lazyregexp.MustCompile(`[(\[](?:in )?(.*)[)\]]`)
 	// unlistedZone matches abbreviations that are not in the table below.
-	unlistedZone = regexp.MustCompile(`^[A-Z]{1,4}T$`)
+	unlistedZone = lazyregexp.MustCompile(`^[A-Z]{1,4}T$`)
 )
 
 const (

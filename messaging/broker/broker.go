@@ -7,7 +7,6 @@ package broker
 
 import (
 	"context"
-	"regexp"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -21,6 +20,7 @@ import (
 	"github.com/granary-dev/granary/cluster/routing/shardcall"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/system/queue"
+	"github.com/granary-dev/granary/internal/lazyregexp"
 	"github.com/granary-dev/granary/internal/problem"
 	"github.com/granary-dev/granary/messaging/ordered"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
@@ -104,7 +104,7 @@ func errorOf(r *brokerv1.Result) error {
 	return &answer.Refusal{Code: code, Reason: r.Reason, Message: r.Message}
 }
 
-var validName = regexp.MustCompile(`^[a-z][a-z0-9._-]{0,127}$`)
+var validName = lazyregexp.MustCompile(`^[a-z][a-z0-9._-]{0,127}$`)
 
 func checkName(reason, field, name string) error {
 	if validName.MatchString(name) {

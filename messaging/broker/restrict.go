@@ -3,20 +3,20 @@ package broker
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"slices"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/grains/system/queue"
+	"github.com/granary-dev/granary/internal/lazyregexp"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
 
 const maxAllowedConsumers = 32
 
-var validPrincipal = regexp.MustCompile(`^(key|cert|oidc):\PC{1,256}$`)
+var validPrincipal = lazyregexp.MustCompile(`^(key|cert|oidc):\PC{1,256}$`)
 
 // RestrictSubscription implements SubscriptionService.RestrictSubscription.
 func (b *Broker) RestrictSubscription(

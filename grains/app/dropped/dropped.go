@@ -6,7 +6,6 @@ package dropped
 
 import (
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -14,6 +13,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/granary-dev/granary/grains/app/plan"
+	"github.com/granary-dev/granary/internal/lazyregexp"
 )
 
 const (
@@ -32,7 +32,7 @@ const (
 )
 
 // plainName excludes addresses, numbers, dates and most generated ids.
-var plainName = regexp.MustCompile(`^[$@_]?\pL[\pL_-]{0,39}(\d{1,2}([_\pL][\pL_]{0,19})?)?$`)
+var plainName = lazyregexp.MustCompile(`^[$@_]?\pL[\pL_-]{0,39}(\d{1,2}([_\pL][\pL_]{0,19})?)?$`)
 
 // Names collects the names for one type of event. Its zero value is ready, and it is safe for concurrent use.
 type Names struct {

@@ -1,7 +1,6 @@
 package spec
 
 import (
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/granary-dev/granary/grains/compute/rule"
 	"github.com/granary-dev/granary/internal/excerpt"
+	"github.com/granary-dev/granary/internal/lazyregexp"
 	"github.com/granary-dev/granary/internal/monetary"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
@@ -77,7 +77,7 @@ func (p *parser) margin(n *yaml.Node) float64 {
 }
 
 // requiredText matches a term of a condition such as currency == "EUR".
-var requiredText = regexp.MustCompile(`^(\w+) == ["'](\w+)["']$`)
+var requiredText = lazyregexp.MustCompile(`^(\w+) == ["'](\w+)["']$`)
 
 // LabelCurrency returns the currency of a label's amounts, if the file fixes it. It reports whether they may instead
 // be in several.

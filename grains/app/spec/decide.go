@@ -3,7 +3,6 @@ package spec
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -12,6 +11,7 @@ import (
 
 	"github.com/granary-dev/granary/grains/compute/rule"
 	"github.com/granary-dev/granary/internal/excerpt"
+	"github.com/granary-dev/granary/internal/lazyregexp"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
@@ -37,7 +37,7 @@ const (
 	DefaultBlocked = "decline"
 )
 
-var outcomeName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,63}$`)
+var outcomeName = lazyregexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,63}$`)
 
 // decision returns the nodes of the rules, which can be checked only once the models are known.
 func (p *parser) decision(def pair) []*yaml.Node {

@@ -1,13 +1,13 @@
 package spec
 
 import (
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/granary-dev/granary/internal/lazyregexp"
 	"github.com/granary-dev/granary/internal/spelling"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
@@ -88,7 +88,7 @@ type threshold struct {
 	bound            float64
 }
 
-var canonicalThreshold = regexp.MustCompile(`^([\w.]+) ([<>])(=?) (-?\d\S*)$`)
+var canonicalThreshold = lazyregexp.MustCompile(`^([\w.]+) ([<>])(=?) (-?\d\S*)$`)
 
 func thresholdOf(when string) threshold {
 	parts := canonicalThreshold.FindStringSubmatch(when)

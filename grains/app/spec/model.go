@@ -3,13 +3,13 @@ package spec
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 
 	"go.yaml.in/yaml/v3"
 
 	"github.com/granary-dev/granary/grains/compute/rule"
 	"github.com/granary-dev/granary/internal/excerpt"
+	"github.com/granary-dev/granary/internal/lazyregexp"
 	"github.com/granary-dev/granary/internal/spelling"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	treesv1 "github.com/granary-dev/granary/proto/granary/trees/v1"
@@ -115,7 +115,7 @@ func LearntInputs(models []*appv1.ModelSpec, event string) (names []string) {
 }
 
 // Words matches the names in an expression, and some text that is no name.
-var Words = regexp.MustCompile(`\w+`)
+var Words = lazyregexp.MustCompile(`\w+`)
 
 // allInputs leaves out what would teach nothing or give the label away: ids, keys, and a label among the fields.
 // It also leaves out the features of scores, which every training would change.

@@ -2,7 +2,6 @@ package spec
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,6 +12,7 @@ import (
 	"github.com/granary-dev/granary/grains/compute/rule"
 	"github.com/granary-dev/granary/internal/duration"
 	"github.com/granary-dev/granary/internal/excerpt"
+	"github.com/granary-dev/granary/internal/lazyregexp"
 	"github.com/granary-dev/granary/internal/spelling"
 )
 
@@ -166,10 +166,10 @@ func (r *reader) list(n *yaml.Node, what string, limit int) (items []*yaml.Node)
 }
 
 var (
-	appName   = regexp.MustCompile(`^[a-z][a-z0-9_-]{0,63}$`)
-	plainName = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_]{0,63}$`)
-	fieldName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]{0,63}$`)
-	notInName = regexp.MustCompile(`[^A-Za-z0-9_]+`)
+	appName   = lazyregexp.MustCompile(`^[a-z][a-z0-9_-]{0,63}$`)
+	plainName = lazyregexp.MustCompile(`^[A-Za-z][A-Za-z0-9_]{0,63}$`)
+	fieldName = lazyregexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]{0,63}$`)
+	notInName = lazyregexp.MustCompile(`[^A-Za-z0-9_]+`)
 )
 
 // ValidApp reports whether text can name an app.
@@ -179,7 +179,7 @@ func ValidApp(text string) bool { return appName.MatchString(text) }
 func ValidName(text string) bool { return plainName.MatchString(text) }
 
 // name checks a new name. SQL ignores case, so the name must differ from its siblings in more than that.
-func (r *reader) name(n *yaml.Node, what string, pattern *regexp.Regexp, siblings []string) string {
+func (r *reader) name(n *yaml.Node, what string, pattern *lazyregexp.Regexp, siblings []string) string {
 	name := n.Value
 	if !pattern.MatchString(name) {
 		advice := ""

@@ -2,7 +2,6 @@ package spec
 
 import (
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -10,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/internal/excerpt"
+	"github.com/granary-dev/granary/internal/lazyregexp"
 	"github.com/granary-dev/granary/internal/spelling"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
@@ -50,7 +50,7 @@ var sourceDefaults = map[string]*appv1.SourceSpec{
 	VerifyStripe:        {By: &appv1.Locator{Paths: []string{"type"}}, Id: &appv1.Locator{Paths: []string{"id"}}},
 }
 
-var headerName = regexp.MustCompile(`^[a-z0-9_-]{1,64}$`)
+var headerName = lazyregexp.MustCompile(`^[a-z0-9_-]{1,64}$`)
 
 // Schemes returns the values of verify.
 func Schemes() []string { return slices.Sorted(maps.Keys(sourceDefaults)) }

@@ -3,12 +3,12 @@ package spec
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/granary-dev/granary/internal/lazyregexp"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
@@ -29,9 +29,9 @@ const maxSignsBytes = 128
 
 var (
 	// SignedValue matches the placeholders other than [SignedBody]. Its group is the name of a header, if any.
-	SignedValue = regexp.MustCompile(`\{(?:timestamp|header:([\w-]{1,64}))\}`)
+	SignedValue = lazyregexp.MustCompile(`\{(?:timestamp|header:([\w-]{1,64}))\}`)
 
-	valuePrefix = regexp.MustCompile(`^([!-~][ -~]{0,31})?$`)
+	valuePrefix = lazyregexp.MustCompile(`^([!-~][ -~]{0,31})?$`)
 )
 
 func (p *parser) hmacScheme(n *yaml.Node) *appv1.HmacScheme {

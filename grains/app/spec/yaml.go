@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"sort"
 	"strconv"
 	"strings"
@@ -13,11 +12,12 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/granary-dev/granary/internal/excerpt"
+	"github.com/granary-dev/granary/internal/lazyregexp"
 	"github.com/granary-dev/granary/internal/spelling"
 	"github.com/granary-dev/granary/internal/yamlsize"
 )
 
-var yamlError = regexp.MustCompile(`(?s)^(?:yaml: )?(?:line (\d+): )?(.*)$`)
+var yamlError = lazyregexp.MustCompile(`(?s)^(?:yaml: )?(?:line (\d+): )?(.*)$`)
 
 func decode(source string) (*yaml.Node, *Problem) {
 	if len(source) > MaxSourceBytes {

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -17,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
+	"github.com/granary-dev/granary/internal/lazyregexp"
 	"github.com/granary-dev/granary/messaging/connector/push"
 	"github.com/granary-dev/granary/messaging/connector/serde"
 )
@@ -144,7 +144,7 @@ func (s *SASL) mechanism() (sasl.Mechanism, error) {
 }
 
 var (
-	validTopic   = regexp.MustCompile(`^[\w.-]{1,249}$`)
+	validTopic   = lazyregexp.MustCompile(`^[\w.-]{1,249}$`)
 	errTopicName = errors.New("a Kafka topic name has 1 to 249 letters, digits, '.', '_' or '-'")
 	errNoBrokers = errors.New("no Kafka brokers are configured; set kafka.brokers in the nodes' --connectors file")
 )

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"sync"
@@ -17,6 +16,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/granary-dev/granary/internal/lazyregexp"
 	"github.com/granary-dev/granary/internal/retry"
 	"github.com/granary-dev/granary/messaging/broker"
 	"github.com/granary-dev/granary/messaging/connector/push"
@@ -53,7 +53,7 @@ type Source struct {
 // Name is unique among sources and subscriptions. The feeds of apps find a topic's sources by its ending.
 func (s Source) Name() string { return "kafka:" + s.From + ">" + s.To }
 
-var validTarget = regexp.MustCompile(`^[a-z][a-z0-9._-]{0,122}$`) // leaves room for ".dead"
+var validTarget = lazyregexp.MustCompile(`^[a-z][a-z0-9._-]{0,122}$`) // leaves room for ".dead"
 
 func (s Source) check(earlier []Source, registry *serde.Registry) error {
 	switch key, value := s.KeyFormat.Check(registry), s.ValueFormat.Check(registry); {
