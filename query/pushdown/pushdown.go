@@ -1,5 +1,6 @@
 // Package pushdown rewrites the aggregates of a statement, so that each row of a table may stand for a group of rows.
 // It also reports what those rows must have in common. Conditions and keys stay as they are, for SQLite to evaluate.
+// Of a SELECT without aggregates, it reports whether only the first rows in some order are needed.
 //
 // Invariant: the rewritten statement has the original's result, however far the rows were grouped.
 package pushdown
@@ -79,6 +80,9 @@ type Scan struct {
 	// Name replaces Table in the statement.
 	Table, Name string
 	Uses        []*Use
+	// Top is nil if the statement aggregates the table. Otherwise the table keeps its columns, and Uses are those of
+	// the WHERE clause.
+	Top *Top
 }
 
 // Use is what the rows of a group must share of a column, besides whether it is NULL.
@@ -105,10 +109,14 @@ func Rewrite(statement string, schema func(table string) []Column) *Plan {
 	if err != nil {
 		return nil
 	}
-	r := &rewriter{statement: statement, schema: schema, shadowed: map[string]bool{}}
+	r := &rewriter{statement: statement, schema: schema, shadowed: map[string]bool{},
+		compounded: map[ast.Node]bool{}}
 	ast.Walk(parsed, func(n ast.Node) bool {
 		if cte, ok := n.(*ast.CTE); ok {
 			r.shadowed[lower(cte.Name)] = true
+		}
+		if s, ok := n.(*ast.SelectStmt); ok && len(s.Cores) > 1 {
+			r.compounded[s.Cores[len(s.Cores)-1]] = true
 		}
 		return true
 	})
@@ -126,6 +134,8 @@ type rewriter struct {
 	schema    func(table string) []Column
 	// shadowed has the names that may mean a common table expression.
 	shadowed map[string]bool
+	// compounded has the SELECTs whose ORDER BY and LIMIT belong to a compound.
+	compounded map[ast.Node]bool
 	// misplaced is set if the parser has reported overlapping nodes.
 	misplaced bool
 }

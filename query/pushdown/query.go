@@ -52,6 +52,9 @@ func (q *query) rewriteSelect() string {
 	if contains(q.node.Where, q.isChoiceOfLookups) {
 		return q.refuse("OR between lookups")
 	}
+	if top := q.top(); top != nil {
+		return q.rewriteTop(top)
+	}
 	text := q.splice(q.node, q.rewrite)
 	if !q.aggregates && len(q.node.GroupBy) == 0 {
 		return q.refuse("no aggregate")

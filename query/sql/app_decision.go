@@ -236,12 +236,17 @@ func decisionValues(r *read, e *appplan.Event, parts []decisionPart) func(*scan.
 	default:
 		used = used[:first]
 	}
+	judged := features || stops || slices.Contains(used[:first], true)
 	judgment, decision := &pb.Judgment{}, &appv1.Decision{}
+	precisions := make([]aggregate.Precision, len(e.Columns))
 	return func(row *scan.Row) ([]any, error) {
 		values := make([]any, len(used), len(used)+stopSlots)
-		*decision, *judgment = appv1.Decision{}, pb.Judgment{Decision: decision}
-		if err := judgment.UnmarshalVTUnsafe(wire.Judgment(row.Value)); err != nil {
-			return nil, err
+		if judged {
+			*decision, *judgment = appv1.Decision{}, pb.Judgment{Decision: decision}
+			err := judgment.UnmarshalVTUnsafe(wire.Judgment(row.Value))
+			if err != nil {
+				return nil, err
+			}
 		}
 		for i, p := range parts {
 			if used[flagSlots+i] {
@@ -254,7 +259,7 @@ func decisionValues(r *read, e *appplan.Event, parts []decisionPart) func(*scan.
 			copy(values[first:], fields)
 		}
 		if features {
-			precisions := make([]aggregate.Precision, len(e.Columns))
+			clear(precisions)
 			e.SetJournaled(values[first:], precisions, judgment.Values)
 			for i, precision := range precisions {
 				flagger.flag(values, first+i, precision)

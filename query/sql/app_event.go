@@ -78,6 +78,9 @@ func (a App) remaining(ctx context.Context, r *read, records source) iter.Seq2[b
 	}
 	return func(yield func(batch, error) bool) {
 		grouping, err := a.groupingOf(ctx, r, reader)
+		if err == nil {
+			err = a.addTop(ctx, r, reader)
+		}
 		if err != nil {
 			yield(batch{}, err)
 			return

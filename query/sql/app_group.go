@@ -127,14 +127,24 @@ func (a App) groupingOf(ctx context.Context, r *read, reader *history.Reader) (*
 	if !r.table.grouped || r.seeks() {
 		return nil, nil
 	}
+	spec, err := a.groupsOf(ctx, r, reader, r.table.uses, r.table.columns)
+	if spec == nil {
+		return nil, err
+	}
+	return &scan.Grouping{Spec: spec}, nil
+}
+
+// groupsOf describes the records that agree in some uses, or returns nil if it cannot. Each use has a column.
+func (a App) groupsOf(ctx context.Context, r *read, reader *history.Reader, uses []*pushdown.Use, used []column,
+) (*scanv1.Grouping, error) {
 	defer pace.Resume(ctx)
 	g := r.table.groupable
 	spec := &scanv1.Grouping{Event: g.event.Name}
 	for _, input := range rowInputs {
 		termOf(spec, input).Exact = true
 	}
-	for i, u := range r.table.uses {
-		kind, inputs := g.inputsOf(&r.table.columns[i])
+	for i, u := range uses {
+		kind, inputs := g.inputsOf(&used[i])
 		for _, input := range inputs {
 			r.s.setTerm(termOf(spec, input), u, kind)
 		}
@@ -150,7 +160,7 @@ func (a App) groupingOf(ctx context.Context, r *read, reader *history.Reader) (*
 		slices.Sort(t.Numbers)
 		slices.SortFunc(t.Texts, bytes.Compare)
 	}
-	return &scan.Grouping{Spec: spec}, nil
+	return spec, nil
 }
 
 // termOf adds a term, unless columns share its input.

@@ -38,6 +38,8 @@ type Table struct {
 	groupable *groupable
 	grouped   bool
 	uses      []*pushdown.Use
+	// top is set if a statement needs only the first rows.
+	top *pushdown.Scan
 	// derive, if set, rewrites a record of the scan into the row that it stands for, and reports whether it did.
 	derive func(*scan.Row) bool
 	// narrow, if set, applies the conditions of a read that only the table can translate into its scan.

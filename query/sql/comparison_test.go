@@ -1,6 +1,7 @@
 package sql
 
 import (
+	"cmp"
 	"math/rand/v2"
 	"strings"
 	"testing"
@@ -123,7 +124,8 @@ func checkCompiles(t *testing.T, text string) bool {
 	s := &Statement{catalog: builtin, opts: Options{Limits: Limits{Memory: MinMemory}}, times: timeTexts{}}
 	s.files = newTempFiles(DefaultTempBytes, s.fail)
 	defer s.Close()
-	if err := s.connect(t.Context()); err != nil {
+	s.text = text
+	if err := cmp.Or(s.connect(t.Context()), s.registerTables()); err != nil {
 		t.Fatal(err)
 	}
 	if stmt, tail, err := s.conn.Prepare(text); stmt == nil || err != nil || tail != "" {

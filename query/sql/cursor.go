@@ -49,14 +49,14 @@ type loop struct {
 func (l *loop) observe(p *plan, arguments []argument) {
 	if l.reads++; l.reads == 1 {
 		for _, a := range arguments {
-			a.bytes = bytes.Clone(a.bytes)
+			a.bytes, a.among = bytes.Clone(a.bytes), nil
 			l.common = append(l.common, a)
 		}
 	}
 	for i, a := range arguments {
 		if c := &l.common[i]; !c.ignored && !c.equal(a.value) {
 			c.ignored = true
-			if p.narrows(p.terms[i]) {
+			if p.narrows(p.terms[i]) || p.sifts(p.terms[i]) {
 				l.copy.stop()
 				l.copy, l.varies = nil, l.varies || p.table.isArgument(p.terms[i].column)
 			}
@@ -86,7 +86,7 @@ func (c *cursor) Filter(index int, _ string, values ...sqlite3.Value) (err error
 		if c.plan.list && i == len(values)-1 {
 			a = argument{}
 			if c.list, a.ignored = c.listValues(v); a.ignored {
-				c.list = []value{{}}
+				a.among, c.list = c.list, []value{{}}
 			}
 		} else if a.class == 0 {
 			return nil // no comparison with NULL is true
@@ -105,7 +105,7 @@ func (c *cursor) Filter(index int, _ string, values ...sqlite3.Value) (err error
 	return c.Next()
 }
 
-// listValues returns the values of an IN, or reports that one read without them is better than a read for each.
+// listValues returns all values of an IN, or nil. It also reports whether one read is better than a read for each.
 func (c *cursor) listValues(list sqlite3.Value) (values []value, ignore bool) {
 	p, first := c.plan, c.s.run.loops[c.plan] == nil
 	t := p.terms[len(p.terms)-1]
@@ -121,8 +121,11 @@ func (c *cursor) listValues(list sqlite3.Value) (values []value, ignore bool) {
 			values = append(values, v)
 		}
 	}
+	if !errors.Is(err, listDone) {
+		return nil, true
+	}
 	scans := func(v value) bool { return !c.seeks(t, v) }
-	return values, !errors.Is(err, listDone) || first && slices.ContainsFunc(values, scans)
+	return values, first && slices.ContainsFunc(values, scans)
 }
 
 // seeks reports whether a value of an IN narrows a read to one grain.

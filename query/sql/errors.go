@@ -30,8 +30,8 @@ func invalid(format string, args ...any) *answer.Refusal {
 
 const missingTable = "table"
 
-// IsMissingTable reports whether a statement named a table that is not in the catalog.
-func IsMissingTable(err error) bool {
+// isMissingTable reports whether a statement named a table that is not in the catalog.
+func isMissingTable(err error) bool {
 	r, ok := errors.AsType[*answer.Refusal](err)
 	return ok && r.Reason == InvalidSQL && len(r.Metadata) > 0 && r.Metadata[0] == missingTable
 }

@@ -35,7 +35,7 @@ func (s *Statement) compileGrouped(text string) error {
 	}
 	err := s.registerGroupFunctions() // only now, so that the original cannot use them
 	for _, wanted := range p.Scans {
-		table := s.catalog.Table(wanted.Table).groupedBy(wanted.Uses)
+		table := s.catalog.Table(wanted.Table).readAs(wanted)
 		connect := func(db *sqlite3.Conn, _, _, _ string, _ ...string) (*virtualTable, error) {
 			return &virtualTable{s, table}, db.DeclareVTab(table.declaration())
 		}
@@ -80,13 +80,27 @@ func (s *Statement) evaluateConstants(parameters []*sqlv1.Parameter) (values []v
 	return values, cmp.Or(err, stmt.Err(), stmt.Reset())
 }
 
+// readAs returns the table that replaces this one in a rewritten statement.
+func (t *Table) readAs(wanted *pushdown.Scan) *Table {
+	if wanted.Top == nil {
+		return t.groupedBy(wanted.Uses)
+	}
+	out := *t
+	out.top = wanted
+	return &out
+}
+
+func (t *Table) columnsOf(uses []*pushdown.Use) (columns []column) {
+	for _, u := range uses {
+		columns = append(columns, t.columns[u.Column])
+	}
+	return columns
+}
+
 // groupedBy returns a table whose rows may stand for groups. Its first columns are those of the uses, in their order.
 func (t *Table) groupedBy(uses []*pushdown.Use) *Table {
 	out := *t
-	out.columns, out.grouped, out.uses = nil, true, uses
-	for _, u := range uses {
-		out.columns = append(out.columns, t.columns[u.Column])
-	}
+	out.columns, out.grouped, out.uses = t.columnsOf(uses), true, uses
 	count := func(r *scan.Row, _ *[]byte) value { return integer(r.Count()) }
 	out.columns = append(out.columns, metadata(pushdown.RowsColumn, typeInteger, count))
 	measured := slices.DeleteFunc(slices.Clone(uses), func(u *pushdown.Use) bool { return !u.Measured })
@@ -140,6 +154,8 @@ func (v *virtualTable) choosePath(info *sqlite3.IndexInfo) {
 		path = "grouped on the shards"
 		// One scan must cost less than any two, so that SQLite never splits an OR; see errGroupIdentity.
 		info.EstimatedCost, info.EstimatedRows = 4*assumedRows+min(info.EstimatedCost, assumedRows), assumedRows
+	case v.table.top != nil:
+		path = "first rows from the shards"
 	case i >= 0:
 		path += " (" + refusals[i].Reason + ")"
 	}

@@ -38,10 +38,13 @@ type term struct {
 	time bool
 	// exceptTimes is set if another column is equated under the time collation, which differs only for times.
 	exceptTimes bool
+	// hint is set if the term serves only the leaders' sieve. It affects neither the plan's cost nor a copy's index.
+	hint bool
 }
 
 const (
 	opEQ   = sqlite3.INDEX_CONSTRAINT_EQ
+	opNE   = sqlite3.INDEX_CONSTRAINT_NE
 	opGT   = sqlite3.INDEX_CONSTRAINT_GT
 	opGE   = sqlite3.INDEX_CONSTRAINT_GE
 	opLT   = sqlite3.INDEX_CONSTRAINT_LT
@@ -51,7 +54,7 @@ const (
 )
 
 var operators = map[sqlite3.IndexConstraintOp]string{
-	opEQ: "=", opGT: ">", opGE: ">=", opLT: "<", opLE: "<=", opLike: "LIKE", opGlob: "GLOB",
+	opEQ: "=", opNE: "!=", opGT: ">", opGE: ">=", opLT: "<", opLE: "<=", opLike: "LIKE", opGlob: "GLOB",
 }
 
 func (t term) isPattern() bool { return t.op == opLike || t.op == opGlob }
@@ -78,6 +81,12 @@ func (v *virtualTable) BestIndex(info *sqlite3.IndexInfo) error {
 		described = append(described, v.table.columns[t.column].name+" "+operators[t.op]+" ?")
 		cost, rows = cost*p.selectivity(t), rows*p.selectivity(t)
 	}
+	hint := func(constraint int, t term) {
+		if t.literal && p.sifts(t) {
+			t.time, t.hint = false, true
+			take(constraint, t)
+		}
+	}
 	list, listTerm, narrowest, hasArgument := -1, term{}, 1.0, false
 	for i, c := range info.Constraint {
 		if c.Column < 0 || operators[c.Op] == "" {
@@ -89,11 +98,15 @@ func (v *virtualTable) BestIndex(info *sqlite3.IndexInfo) error {
 		if asTime && column.numeric() { // no collation applies to numbers
 			collation, asTime = "binary", false
 		}
-		t := term{c.Column, c.Op, err == nil, column.declared == typeTimestamp && asTime, false}
+		t := term{column: c.Column, op: c.Op, literal: err == nil, time: column.declared == typeTimestamp && asTime}
 		t.exceptTimes = asTime && !t.time && t.op == opEQ
 		// SQLite replaces a column that equals a parameter with that parameter, which then has the column's affinity.
 		v.s.numericAffinity = v.s.numericAffinity || column.numeric() && t.op == opEQ && !t.literal && !info.In(i, -1)
 		if !c.Usable {
+			continue
+		}
+		if t.op == opNE { // SQLite reports no collation, but equal bytes are equal under each
+			hint(i, t)
 			continue
 		}
 		switch rows /= 2; {
@@ -106,6 +119,8 @@ func (v *virtualTable) BestIndex(info *sqlite3.IndexInfo) error {
 			if column.dimension == byKey || column.dimension.isTime() {
 				t.time = false // a pattern sees the text
 				take(i, t)
+			} else {
+				hint(i, t)
 			}
 		case collation != "binary" && !t.time && !t.exceptTimes:
 		case info.In(i, -1):
@@ -115,6 +130,8 @@ func (v *virtualTable) BestIndex(info *sqlite3.IndexInfo) error {
 		case p.narrows(t) || !t.literal || t.time:
 			take(i, t)
 			narrowest = min(narrowest, p.selectivity(t))
+		default:
+			hint(i, t)
 		}
 	}
 	if listTerm.literal = false; list >= 0 && p.selectivity(listTerm) < narrowest {
@@ -132,7 +149,13 @@ func (v *virtualTable) BestIndex(info *sqlite3.IndexInfo) error {
 	return nil
 }
 
-// narrows reports whether a read may depend on the value of a term.
+// sifts reports whether leaders may filter by a term.
+func (p *plan) sifts(t term) bool {
+	input, _ := p.table.comparedInput(t.column)
+	return input != nil
+}
+
+// narrows reports whether the dimension of a term's column uses its value.
 func (p *plan) narrows(t term) bool {
 	d := p.table.columns[t.column].dimension
 	return d != 0 && (t.op == opEQ || !d.isLookup())
@@ -140,7 +163,7 @@ func (p *plan) narrows(t term) bool {
 
 func (p *plan) selectivity(t term) float64 {
 	switch {
-	case p.table.isArgument(t.column):
+	case t.hint, p.table.isArgument(t.column):
 		return 1
 	case t.op != opEQ:
 		return 0.6 // one scan is cheaper than an OR of two ranges
@@ -163,6 +186,8 @@ type argument struct {
 	// ignored is set if the term must not narrow the read.
 	ignored bool
 	bound   bool
+	// among has all values of an IN that is ignored, if they are known.
+	among []value
 }
 
 // operand returns a term's value in the form that the column stores, so that scans and copies can compare bytes.
@@ -208,7 +233,7 @@ func (p *plan) request(arguments []argument) *read {
 	r.Fields = slices.Compact(r.Fields)
 	for i, t := range p.terms {
 		switch a, dimension := arguments[i], p.table.columns[t.column].dimension; {
-		case a.ignored:
+		case a.ignored, t.hint:
 		case dimension == byArgument:
 			r.argument = a.value
 			r.argument.bytes = bytes.Clone(a.bytes) // the source runs after Filter has returned
@@ -229,6 +254,12 @@ func (p *plan) request(arguments []argument) *read {
 				r.equalities = append(r.equalities, equality{t.column, v})
 			}
 		}
+	}
+	for i, a := range arguments {
+		if !a.ignored {
+			a.among = []value{a.value}
+		}
+		r.addCondition(p.terms[i], a.bound, a.among)
 	}
 	if p.table.narrow != nil {
 		p.table.narrow(r)

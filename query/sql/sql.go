@@ -76,6 +76,8 @@ type Options struct {
 	Limits Limits
 	// Allow is called once for each table that the statement names. An error fails Prepare. Nil allows all tables.
 	Allow func(*Table) error
+	// Wider add tables to a catalog. Prepare applies the next of them while a table is missing.
+	Wider []func(*Catalog) (*Catalog, error)
 }
 
 // Input is what one run reads.
@@ -111,6 +113,8 @@ type Statement struct {
 	stmt    *sqlite3.Stmt
 	grouped groupedForm
 	plans   []*plan
+	// registered has the names of the tables that conn knows.
+	registered map[string]bool
 
 	parameters []string
 	times      timeTexts
@@ -138,6 +142,15 @@ func Prepare(ctx context.Context, catalog *Catalog, text string, opts Options) (
 	s := &Statement{text: plainSpaces(text), catalog: catalog, opts: opts, times: timeTexts{}}
 	s.files = newTempFiles(l.TempBytes, s.fail)
 	err := s.guard(ctx, s.compile)
+	for _, widen := range opts.Wider {
+		if !isMissingTable(err) {
+			break
+		}
+		s.catalog, err = widen(s.catalog)
+		if err == nil {
+			err = s.guard(ctx, s.compile)
+		}
+	}
 	if err == nil {
 		err = s.checkCalendar()
 	}
@@ -165,7 +178,14 @@ func (s *Statement) disconnect() {
 }
 
 func (s *Statement) compile(ctx context.Context) (err error) {
-	if err := s.connect(ctx); err != nil {
+	if s.conn == nil {
+		err = s.connect(ctx)
+	}
+	if err == nil {
+		s.conn.SetInterrupt(ctx)
+		err = s.registerTables()
+	}
+	if err != nil {
 		return err
 	}
 	s.numericAffinity = strings.Contains(strings.ToLower(s.text), "cast")
@@ -214,7 +234,24 @@ func (s *Statement) connect(ctx context.Context) (err error) {
 	if _, err := s.conn.Config(sqlite3.DBCONFIG_ENABLE_QPSG, true); err != nil {
 		return err
 	}
+	s.registered = map[string]bool{}
+	return errors.Join(stats.Register(s.conn), s.registerPercentiles(), s.registerOverflowSafe(), s.registerTimeBounds(),
+		s.registerFunctions(), s.conn.SetAuthorizer(s.authorize),
+		s.conn.CreateCollation(timeCollation, s.times.compare), s.conn.CreateCollation(hiddenTimeCollation, s.times.compare))
+}
+
+// registerTables adds those that the statement may name. All of a catalog would cost more than a small query.
+func (s *Statement) registerTables() error {
+	text := strings.ToLower(s.text)
 	for name, table := range s.catalog.byName {
+		start := name // a quote in it may be doubled
+		if i := strings.IndexAny(name, "\"'`"); i >= 0 {
+			start = name[:i]
+		}
+		if s.registered[name] || !strings.Contains(text, start) {
+			continue
+		}
+		s.registered[name] = true
 		connect := func(db *sqlite3.Conn, _, _, _ string, _ ...string) (*virtualTable, error) {
 			if err := s.use(table); err != nil {
 				return nil, s.fail(err)
@@ -225,9 +262,7 @@ func (s *Statement) connect(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	return errors.Join(stats.Register(s.conn), s.registerPercentiles(), s.registerOverflowSafe(), s.registerTimeBounds(),
-		s.registerFunctions(), s.conn.SetAuthorizer(s.authorize),
-		s.conn.CreateCollation(timeCollation, s.times.compare), s.conn.CreateCollation(hiddenTimeCollation, s.times.compare))
+	return nil
 }
 
 // use is called when SQLite resolves a table's name, wherever in the statement that is.

@@ -122,7 +122,7 @@ const (
 // formOf returns a comparison that is true whenever the term is, whatever the affinity of its other side.
 func (p *plan) formOf(t term, a argument) byte {
 	switch c := &p.table.columns[t.column]; {
-	case t.isPattern(), a.ignored:
+	case t.isPattern(), t.hint, a.ignored:
 	case c.numeric(), t.op == opEQ && a.isNumber():
 		return asNumber
 	case t.op == opEQ, c.textual() && !a.isNumber():

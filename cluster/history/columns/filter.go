@@ -83,10 +83,14 @@ func newFilter(c *cells) []byte {
 	return filter.Bytes()
 }
 
-// mayHave is [mayEqual] for any cell of a filter's column.
-func mayHave(data []byte, e *scanv1.Equality) bool {
+func openFilter(data []byte) bloom.SplitBlockFilter {
 	filter := make(bloom.SplitBlockFilter, len(data)/bloom.BlockSize) // data may not be aligned
 	copy(filter.Bytes(), data)
+	return filter
+}
+
+// mayHave is [mayEqual] for any cell of a filter's column.
+func mayHave(filter bloom.SplitBlockFilter, e *scanv1.Equality) bool {
 	unknown := uint64(oddText)
 	if e.Integer {
 		unknown = oddInteger

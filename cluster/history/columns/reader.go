@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"sync"
+	"sync/atomic"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -21,6 +22,11 @@ const (
 	extentBytes = 128 << 10
 	maxSection  = 256 << 20
 )
+
+var requests atomic.Uint64
+
+// Requests returns how often this process has read a part of a copy from its store.
+func Requests() uint64 { return requests.Load() }
 
 // Reader reads parts of one copy, and keeps their bytes. It is meant for one page of a scan.
 type Reader struct {
@@ -114,6 +120,7 @@ func (r *Reader) extent(ctx context.Context, n int64) ([]byte, error) {
 	if data, ok := r.extents[n]; ok {
 		return data, nil
 	}
+	requests.Add(1)
 	body, err := r.store.Get(ctx, r.name, n*extentBytes, extentBytes)
 	if err != nil {
 		return nil, err

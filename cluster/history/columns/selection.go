@@ -17,6 +17,8 @@ type Selection struct {
 	EventFields    []int32
 	AllEventFields bool
 	RoutingFields  []int32
+	// Narrow, if set, may drop rows with [Table.Keep] before a table's columns are decoded.
+	Narrow func(*Table) error
 }
 
 // Covered reports whether copies have all the parts.

@@ -1,6 +1,7 @@
 package columns
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"slices"
@@ -28,14 +29,16 @@ type Row struct {
 
 // Table iterates over the rows of one table that may match the equalities of a selection.
 type Table struct {
-	// row is the current one, and matches is nil without equalities.
+	// row is the current one, and matches is nil until rows are dropped.
 	row, rows int
 	matches   []bool
 
-	info     *scanv1.CopyTable
-	selected []Column
-	message  string
-	numbers  []segment.Vector
+	reader    *Reader
+	info      *scanv1.CopyTable
+	described *scanv1.CopyColumns
+	selected  []Column
+	message   string
+	numbers   []segment.Vector
 	// bySource has the selected columns, except for the members. ids has that of each value.
 	bySource [valueSource + 1][]*cells
 	ids      []uint32
@@ -62,11 +65,15 @@ func (r *Reader) table(ctx context.Context, info *scanv1.CopyTable, s *Selection
 		return nil, ErrCorrupt
 	}
 	t := &Table{row: -1, rows: int(described.Rows), message: app.EventType, withJSON: s.wantsField(wire.EventJSON),
-		info: info}
+		reader: r, info: info, described: described}
 	if info.Rechecks {
 		t.message, t.withJSON = app.RecheckType, false
 	} else if s.wantsField(wire.EventType) {
 		t.start = protowire.AppendString(protowire.AppendTag(nil, wire.EventType, protowire.BytesType), info.Type)
+	}
+	err = t.selectColumns(s)
+	if err != nil {
+		return nil, err
 	}
 	for i := 0; i < len(s.Equalities) && !info.Rechecks && !described.Irregular; i++ {
 		found, err := t.filter(ctx, r, described.Columns, s.Equalities[i])
@@ -74,15 +81,59 @@ func (r *Reader) table(ctx context.Context, info *scanv1.CopyTable, s *Selection
 			return nil, err
 		}
 	}
-	t.numbers, err = r.numbers(ctx, described.Numbers, t.rows)
-	if err == nil {
-		err = t.readColumns(ctx, r, described, s)
+	t.Next()
+	if s.Narrow != nil {
+		err = s.Narrow(t)
 	}
+	if err != nil || t.Done() {
+		return nil, err
+	}
+	err = cmp.Or(t.LoadRows(ctx), t.load(ctx, t.selected))
 	if err != nil {
 		return nil, err
 	}
-	t.Next()
 	return t, nil
+}
+
+// load decodes those of some columns that it has not decoded yet.
+func (t *Table) load(ctx context.Context, columns []Column) error {
+	for _, c := range columns {
+		if c.cells.ends != nil {
+			continue
+		}
+		decoded, err := t.reader.cells(ctx, c.info.Cells, t.rows)
+		if err != nil {
+			return err
+		}
+		*c.cells = *decoded
+	}
+	return nil
+}
+
+// LoadRows lets [Selection.Narrow] call [Table.Row].
+func (t *Table) LoadRows(ctx context.Context) (err error) {
+	if t.numbers != nil {
+		return nil
+	}
+	t.numbers, err = t.reader.numbers(ctx, t.described.Numbers, t.rows)
+	key := slices.IndexFunc(t.selected, func(c Column) bool { return source(c.info.Source) == keySource })
+	return cmp.Or(err, t.load(ctx, t.selected[key:key+1]))
+}
+
+// LoadInput lets [Selection.Narrow] read the [Table.Columns] of an input.
+func (t *Table) LoadInput(ctx context.Context, in *scanv1.Input) error {
+	columns, _ := t.Columns(in)
+	return t.load(ctx, columns)
+}
+
+// Keep calls wanted with each row as the current one, drops those that it refuses, and returns to the first.
+func (t *Table) Keep(wanted func() bool) {
+	matches := make([]bool, t.rows)
+	for ; !t.Done(); t.Next() {
+		matches[t.row] = wanted()
+	}
+	t.row, t.matches = -1, matches
+	t.Next()
 }
 
 // filter applies an equality, and reports whether any row remains.
@@ -97,15 +148,19 @@ func (t *Table) filter(ctx context.Context, r *Reader, all []*scanv1.CopyColumn,
 		if err != nil {
 			return false, err
 		}
-		if !inside && !mayHave(filter, e) {
+		if !inside && !mayHave(openFilter(filter), e) {
 			continue
 		}
-		column, err := r.cells(ctx, c.Cells, t.rows)
+		column := Column{&cells{}, c}
+		if i := slices.IndexFunc(t.selected, func(s Column) bool { return s.info == c }); i >= 0 {
+			column = t.selected[i]
+		}
+		err = t.load(ctx, []Column{column})
 		if err != nil {
 			return false, err
 		}
 		for row := range matches {
-			cell := column.at(row)
+			cell := column.cells.at(row)
 			found := inside && len(cell) > 0 || mayEqual(cell, e)
 			matches[row] = matches[row] || found && (t.matches == nil || t.matches[row])
 		}
@@ -114,7 +169,9 @@ func (t *Table) filter(ctx context.Context, r *Reader, all []*scanv1.CopyColumn,
 	return slices.Contains(matches, true), nil
 }
 
-func (t *Table) readColumns(ctx context.Context, r *Reader, described *scanv1.CopyColumns, s *Selection) error {
+// selectColumns leaves the cells to [Table.load].
+func (t *Table) selectColumns(s *Selection) error {
+	described := t.described
 	if t.withJSON && (s.WholeJson || described.Irregular && len(s.Paths) > 0) {
 		t.whole = make([]*cells, len(described.Columns))
 	}
@@ -126,10 +183,7 @@ func (t *Table) readColumns(ctx context.Context, r *Reader, described *scanv1.Co
 		if !forWhole && !selected && !s.wants(c) {
 			continue
 		}
-		column, err := r.cells(ctx, c.Cells, t.rows)
-		if err != nil {
-			return err
-		}
+		column := &cells{}
 		t.selected = append(t.selected, Column{column, c})
 		switch {
 		case from == valueSource:

@@ -1,5 +1,6 @@
 // Package group aggregates the events of an app on a shard's leader. Events that a statement cannot tell apart form a
-// group, which travels as its first record with a count and some totals. See docs/adr/0050-grouping.md.
+// group, which travels as its first record with a count and some totals. A [Sieve] drops the events that a statement
+// would discard. See docs/adr/0050-grouping.md.
 //
 // Invariant: each record is in one group or in none, and the records of a group agree in every term. Leaving a record
 // out of all groups is always correct, so that is how unusual ones are handled.
@@ -77,6 +78,18 @@ func (g *Grouper) Unbind() { g.table = nil }
 // Absorb reports whether an existing group has taken a record. If not, the record must become the given row of the
 // page.
 func (g *Grouper) Absorb(r *Record, row int) bool {
+	if !g.classify(r) {
+		return false
+	}
+	merged := g.set.Add(g.key, 1, g.totals)
+	if !merged {
+		g.rows = append(g.rows, uint32(row))
+	}
+	return merged
+}
+
+// classify sets the key and the totals of a record's group. It reports false if the record must be in none.
+func (g *Grouper) classify(r *Record) bool {
 	if g.isSeparate(r) {
 		return false
 	}
@@ -95,24 +108,23 @@ func (g *Grouper) Absorb(r *Record, row int) bool {
 			g.totals = append(g.totals, c.totals)
 		}
 	}
-	merged := g.set.Add(g.key, 1, g.totals)
-	if !merged {
-		g.rows = append(g.rows, uint32(row))
-	}
-	return merged
+	return true
 }
 
 func (g *Grouper) isSeparate(r *Record) bool {
 	switch {
-	case r.Time <= g.spec.SeparateThrough,
-		g.table == nil && string(wire.Event(r.Data).Type()) != g.spec.Event,
-		len(g.records) > 0 && g.records.Check(RecordHash(r.Key, r.Seq)):
+	case g.Separates(r), g.table == nil && string(wire.Event(r.Data).Type()) != g.spec.Event:
 		return true
 	case len(g.ids) == 0:
 		return false
 	}
 	cell, _ := g.id.cell(r, g.table) // a field is never ambiguous
 	return g.ids.Check(IDHash(xxhash.Sum64(wire.IDOf(cell))))
+}
+
+// Separates reports whether the grouping keeps a record apart by its key, seq or time.
+func (g *Grouper) Separates(r *Record) bool {
+	return r.Time <= g.spec.SeparateThrough || len(g.records) > 0 && g.records.Check(RecordHash(r.Key, r.Seq))
 }
 
 // Len returns the number of groups.

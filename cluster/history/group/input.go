@@ -21,14 +21,29 @@ type input struct {
 	buffer  []byte
 }
 
+// isKnown reports whether this release can read an input.
+func isKnown(in *scanv1.Input) bool {
+	return in.GetSource() != scanv1.Source_SOURCE_UNSPECIFIED && scanv1.Source_name[int32(in.Source)] != ""
+}
+
 func (in *input) bind(t *columns.Table) (ok bool) {
 	in.columns, ok = t.Columns(in.Input)
 	return ok
 }
 
 // isAbsent reports whether no row of the bound table has the value.
-func (in *input) isAbsent() bool {
-	return len(in.columns) == 0 && in.Source != scanv1.Source_SOURCE_TIME && in.Source != scanv1.Source_SOURCE_EVENT_TIME
+func (in *input) isAbsent() bool { return len(in.columns) == 0 && !in.isOfRow() }
+
+// isOfRow reports whether the value is in the [Record] even while a table is bound.
+func (in *input) isOfRow() bool {
+	return in.Source == scanv1.Source_SOURCE_TIME || in.Source == scanv1.Source_SOURCE_EVENT_TIME
+}
+
+// read takes the arguments of [input.cell]. It reports false for a value that only the caller can interpret.
+func (in *input) read(r *Record, t *columns.Table) (_ value, ok bool) {
+	cell, ok := in.cell(r, t)
+	v := in.decode(cell)
+	return v, ok && !in.isUnusual(v)
 }
 
 // cell reads the current row of a table, or the record if the table is nil. It reports false if the value is ambiguous.

@@ -37,8 +37,7 @@ type class struct {
 
 // newTerm returns nil for a term that this release does not know.
 func newTerm(spec *scanv1.Term) *term {
-	source := spec.GetInput().GetSource()
-	if source == scanv1.Source_SOURCE_UNSPECIFIED || scanv1.Source_name[int32(source)] == "" {
+	if !isKnown(spec.GetInput()) {
 		return nil
 	}
 	t := &term{Term: spec, input: input{Input: spec.Input}}
@@ -97,7 +96,7 @@ func (t *term) classify(c *class, cell []byte) {
 	var v value
 	if t.Measured || !t.Exact {
 		v = t.input.decode(cell)
-		c.separate = v.kind != null && (v.kind != appv1.Type(t.Input.Type) || !v.isOrdinary())
+		c.separate = t.input.isUnusual(v)
 		c.totals = v.totals()
 	}
 	switch {

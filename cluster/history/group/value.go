@@ -10,6 +10,7 @@ import (
 
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/grains/app/wire"
+	"github.com/granary-dev/granary/internal/pbwire"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	scanv1 "github.com/granary-dev/granary/proto/granary/scan/v1"
 )
@@ -43,6 +44,9 @@ func (in *input) decode(cell []byte) value {
 		journaled, _ := plan.ConsumeValue(cell[1:]) // after the precision
 		return valueOf(journaled)
 	case scanv1.Source_SOURCE_DECISION:
+		if appv1.Type(in.Type) == appv1.Type_TYPE_STRING {
+			return optionalText(pbwire.Bytes(cell, protowire.Number(in.Number)))
+		}
 		return in.decodeScore(cell)
 	}
 	const timeBytes = 8 // a field has its tag before them
@@ -97,6 +101,13 @@ func (in *input) decodeScore(cell []byte) value {
 	return value{kind: appv1.Type_TYPE_DOUBLE, number: score}
 }
 
+func optionalText(text []byte) value {
+	if len(text) == 0 {
+		return value{}
+	}
+	return value{kind: appv1.Type_TYPE_STRING, text: string(text)}
+}
+
 func valueOf(v any) value {
 	switch v := v.(type) {
 	case nil:
@@ -111,6 +122,10 @@ func valueOf(v any) value {
 		return value{kind: appv1.Type_TYPE_TIME, number: float64(v.UnixMicro())}
 	}
 	return value{kind: appv1.Type_TYPE_LIST}
+}
+
+func (in *input) isUnusual(v value) bool {
+	return v.kind != null && (v.kind != appv1.Type(in.Type) || !v.isOrdinary())
 }
 
 // isOrdinary reports whether a value that is not null can be grouped. A time before 1970 may read as null.

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/granary-dev/granary/cluster/history/columns"
+	"github.com/granary-dev/granary/cluster/history/group"
 	"github.com/granary-dev/granary/grains/app"
 	"github.com/granary-dev/granary/internal/pace"
 	"github.com/granary-dev/granary/persistence"
@@ -46,7 +47,7 @@ func (p *page) readRows(ctx context.Context, j *JournalPage) error {
 			return p.readCopy(ctx, j, sealed, s)
 		})
 		if errors.Is(err, errNoCopy) { // the next segment may have one
-			j.End = end
+			j.End, p.sieve = end, group.NewSieve(p.Sieve) // the old sieve may have counted rows that are read again
 			break
 		} else if err != nil {
 			return err
@@ -76,6 +77,24 @@ func (p *page) readCopy(ctx context.Context, j *JournalPage, sealed *persistence
 	if sealed.Redacted {
 		return errNoCopy
 	}
+	lookups, err := lookupsOf(ctx, j.Store, sealed, s.Equalities)
+	if err != nil {
+		return errNoCopy
+	}
+	skip := func() {
+		for i, l := range lookups {
+			if through := l.Skip(j.At.Index, s.Equalities[i], p.wantsTable); through > j.At.Index {
+				advance(through)
+			}
+		}
+	}
+	skip()
+	if j.At.Index == last {
+		return nil
+	}
+	if p.sieve != nil {
+		s.Narrow = func(t *columns.Table) error { return p.narrow(ctx, t, j.At.Index, last, sealed) }
+	}
 	r, err := columns.Open(ctx, sealed.Objects, segment.Info(sealed.Segment))
 	defer func() {
 		j.Bytes += r.Bytes
@@ -85,11 +104,11 @@ func (p *page) readCopy(ctx context.Context, j *JournalPage, sealed *persistence
 	if err != nil {
 		return errNoCopy
 	}
-	for _, group := range r.Groups() {
-		if group.Last <= j.At.Index {
+	for _, g := range r.Groups() {
+		if g.Last <= j.At.Index {
 			continue
 		}
-		tables, err := p.openTables(ctx, r, group, s)
+		tables, err := p.openTables(ctx, r, g, s)
 		if err == nil {
 			err = p.addTables(tables, j.At.Index, last, sealed)
 		}
@@ -97,7 +116,8 @@ func (p *page) readCopy(ctx context.Context, j *JournalPage, sealed *persistence
 			return err
 		}
 		r.ReleaseTables()
-		advance(group.Last)
+		advance(g.Last)
+		skip()
 		if j.At.Index == last || p.full() || len(tables) > 0 && pace.Contended(ctx) {
 			return nil
 		}
@@ -107,9 +127,10 @@ func (p *page) readCopy(ctx context.Context, j *JournalPage, sealed *persistence
 }
 
 // openTables reads those of a group that may have wanted rows.
-func (p *page) openTables(ctx context.Context, r *columns.Reader, group *scanv1.CopyGroup, s *columns.Selection,
+func (p *page) openTables(ctx context.Context, r *columns.Reader, g *scanv1.CopyGroup, s *columns.Selection,
 ) (tables []*columns.Table, _ error) {
-	for _, info := range group.Tables {
+	p.narrowed = p.narrowed[:0]
+	for _, info := range g.Tables {
 		if !p.wantsTable(info) {
 			continue
 		}
@@ -123,6 +144,19 @@ func (p *page) openTables(ctx context.Context, r *columns.Reader, group *scanv1.
 		}
 	}
 	return tables, nil
+}
+
+// narrow applies the sieve to a table, of which the page reads the rows after one index and up to another.
+func (p *page) narrow(ctx context.Context, t *columns.Table, after, last uint64, sealed *persistence.Sealed) error {
+	var row Row
+	narrowed, err := p.sieve.Narrow(ctx, t, func() bool {
+		selected, _ := p.selectCopied(&row, t, sealed) // adding the row reports the error
+		return selected && row.isAppliedEvent() && after < row.Position.Index && row.Position.Index <= last
+	})
+	if narrowed {
+		p.narrowed = append(p.narrowed, t)
+	}
+	return err
 }
 
 func (p *page) wantsTable(t *scanv1.CopyTable) bool {
@@ -174,7 +208,9 @@ func (p *page) addCopied(t *columns.Table, sealed *persistence.Sealed) error {
 		return err
 	}
 	err = assemble(&row, t)
-	p.add(&row)
+	if slices.Contains(p.narrowed, t) || p.keeps(&row) {
+		p.add(&row)
+	}
 	return err
 }
 

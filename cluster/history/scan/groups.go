@@ -106,6 +106,7 @@ func (r *Row) Count() int64 {
 // decodePage returns the rows of a page, with their groups.
 func decodePage(request *scanv1.PageRequest, page *scanv1.Page) ([]Row, error) {
 	rows, err := decodeRows(page.Rows)
+	markRanked(request.Sieve.GetTop().GetGrouping(), rows)
 	if err != nil || page.Groups == nil {
 		return rows, err
 	}
@@ -118,11 +119,32 @@ func decodePage(request *scanv1.PageRequest, page *scanv1.Page) ([]Row, error) {
 
 // absorb reports whether an existing group has taken a row. If not, it must be the next row of the page.
 func (p *page) absorb(row *Row) bool {
-	if p.grouper == nil || row.Outcome != Applied || row.Type != app.EventType {
-		return false
+	return p.grouper != nil && row.isAppliedEvent() && p.grouper.Absorb(row.record(), p.rows.Len())
+}
+
+// keeps reports whether a row passes the sieve. It must then be added.
+func (p *page) keeps(row *Row) bool {
+	return p.sieve == nil || !row.isAppliedEvent() || p.sieve.Keeps(row.record())
+}
+
+func (r *Row) isAppliedEvent() bool { return r.Outcome == Applied && r.Type == app.EventType }
+
+func (r *Row) record() *group.Record {
+	return &group.Record{Key: r.Key, Seq: r.Seq, Time: r.Time, EventTime: r.EventTime, Data: r.Data, Value: r.Value}
+}
+
+// markRanked makes a group of each row that may have displaced others in a [scanv1.Top]. Like the first row of any
+// group, it must not vanish if it is retracted during the scan.
+func markRanked(spec *scanv1.Grouping, rows []Row) {
+	if len(spec.GetSeparateRecords()) == 0 {
+		return
 	}
-	return p.grouper.Absorb(&group.Record{Key: row.Key, Seq: row.Seq, Time: row.Time, EventTime: row.EventTime,
-		Data: row.Data, Value: row.Value}, p.rows.Len())
+	g, single := group.New(spec), &group.Group{Count: 1}
+	for i := range rows {
+		if g != nil && !g.Separates(rows[i].record()) {
+			rows[i].Group = single
+		}
+	}
 }
 
 // add appends a row to the page, unless a group takes it.

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/cluster/history/columns"
 	"github.com/granary-dev/granary/cluster/history/group"
 	"github.com/granary-dev/granary/cluster/routing/shardcall"
 	"github.com/granary-dev/granary/internal/entry"
@@ -105,6 +106,9 @@ type page struct {
 	grouping *scanv1.Grouping
 	grouper  *group.Grouper
 	groups   *scanv1.Groups
+	// sieve may be nil. narrowed has the tables of the current group to which it has been applied.
+	sieve    *group.Sieve
+	narrowed []*columns.Table
 
 	record           entry.Record
 	extracted        []Row
@@ -196,7 +200,7 @@ func (p *page) readJournal(ctx context.Context, store *persistence.Store, shard 
 	}
 	j := JournalPage{Store: store, Shard: shard, End: c.End,
 		At: persistence.Place{Lineage: shard, Index: c.Index, Data: c.Data}}
-	p.grouper = group.New(p.grouping)
+	p.grouper, p.sieve = group.New(p.grouping), group.NewSieve(p.Sieve)
 	err := p.readRows(ctx, &j)
 	recordsRead.Add(p.decoded)
 	if _, expired := errors.AsType[*persistence.ExpiredError](err); expired {
@@ -265,7 +269,9 @@ func (p *page) addEntry(e *entry.Reader) error {
 				p.value = p.projectValue(p.value[:0], row.Value)
 				row.Value = p.value
 			}
-			p.add(row)
+			if p.keeps(row) {
+				p.add(row)
+			}
 		}
 	}
 }

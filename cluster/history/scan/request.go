@@ -57,6 +57,8 @@ type Request struct {
 	Columns *scanv1.Columns
 	// Grouping, with AppEvents, lets a leader return one row for each group.
 	Grouping *Grouping
+	// Sieve, with AppEvents, lets a leader omit the events that the caller would discard.
+	Sieve *scanv1.Sieve
 }
 
 // Hashes is a range of grain hashes. Both ends are included.

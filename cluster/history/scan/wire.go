@@ -54,7 +54,8 @@ func (r *Request) toProto() *scanv1.PageRequest {
 	m := &scanv1.PageRequest{Source: uint32(r.Source), Name: r.Name, Topic: r.Topic, Types: r.Types, At: r.At,
 		KeyFrom: []byte(r.Keys.From), KeyTo: []byte(r.Keys.To), TimeFrom: r.Time.From, TimeTo: r.Time.To,
 		EventTimeFrom: r.EventTime.From, EventTimeTo: r.EventTime.To, Project: r.Project, Fields: r.Fields,
-		Details: r.Details, ValueFields: r.ValueFields, DecisionFields: r.DecisionFields, Columns: r.Columns}
+		Details: r.Details, ValueFields: r.ValueFields, DecisionFields: r.DecisionFields, Columns: r.Columns,
+		Sieve: r.Sieve}
 	for _, e := range r.AppEvents {
 		m.AppEvents = append(m.AppEvents, &scanv1.AppEvents{App: e.App, Type: e.Type, Marks: e.Marks,
 			EventTimeFrom: e.EventTime.From, EventTimeTo: e.EventTime.To, TimeFrom: e.Time.From, TimeTo: e.Time.To})
@@ -66,7 +67,7 @@ func requestOf(m *scanv1.PageRequest) Request {
 	r := Request{Source: Source(m.Source), Name: m.Name, Topic: m.Topic, Types: m.Types, At: m.At,
 		Keys: KeyRange{string(m.KeyFrom), string(m.KeyTo)}, Time: Interval{m.TimeFrom, m.TimeTo},
 		EventTime: Interval{m.EventTimeFrom, m.EventTimeTo}, Project: m.Project, Fields: m.Fields, Details: m.Details,
-		ValueFields: m.ValueFields, DecisionFields: m.DecisionFields, Columns: m.Columns}
+		ValueFields: m.ValueFields, DecisionFields: m.DecisionFields, Columns: m.Columns, Sieve: m.Sieve}
 	for _, e := range m.AppEvents {
 		r.AppEvents = append(r.AppEvents, AppEvents{App: e.App, Type: e.Type, Marks: e.Marks,
 			EventTime: Interval{e.EventTimeFrom, e.EventTimeTo}, Time: Interval{e.TimeFrom, e.TimeTo}})

@@ -79,11 +79,31 @@ func groupedStatements(decisions bool) grammar {
 			WITH g AS (SELECT <key> AS k, count(*) <from> GROUP BY 1) SELECT sum("count(*)") FROM g WHERE k IS NOT <s> |
 			SELECT (SELECT <aggregate> <from>), (SELECT <aggregate> <from>) |
 			SELECT <aggregate> <from> UNION ALL SELECT <aggregate> <from>`,
+
+		"plain": `<number> <op> <n> | <text> <op> <s> | <time> <op> <t> | <text> LIKE 'A%' | <text> GLOB 'c[12]' |
+			<number> IN (<n>, <n>) | <text> IN (<s>, <s>) | <time> IN (<t>, <t>) | <test>`,
+		"where":     "FROM <table> t WHERE <plain> | FROM <table> t WHERE <plain> AND <plain> | <from>",
+		"direction": "ASC | DESC | DESC | ASC NULLS LAST | DESC NULLS FIRST",
+		"order":     "<number> <direction>, _position | <time> <direction>, _position DESC",
+		"limit":     "LIMIT 1 | LIMIT 3 | LIMIT 2 OFFSET 2 | LIMIT 1, 2 | LIMIT :n / 50 | LIMIT -1 OFFSET 3 | LIMIT '2'",
+		"rows": `SELECT id, <any> <where> ORDER BY _position | SELECT *, _json <where> ORDER BY _position |
+			SELECT id, <any> <where> ORDER BY <order> <limit> | SELECT * <where> ORDER BY <order> <limit> |
+			SELECT _json <where> ORDER BY <order> <limit> | SELECT id, <any> <where> ORDER BY 2 <direction>, _position <limit> |
+			SELECT id, <any> AS cents <where> ORDER BY cents <direction>, _position <limit> |
+			SELECT *, fee AS cents <where> ORDER BY cents <direction>, _position <limit> |
+			SELECT DISTINCT item <where> ORDER BY item <direction> LIMIT 3 |
+			SELECT id, count(*) OVER () <where> ORDER BY <order> <limit> |
+			SELECT 0 AS item UNION SELECT item <where> ORDER BY item <direction> LIMIT 3 |
+			SELECT id FROM (SELECT id, <any> AS k <where> ORDER BY <order> LIMIT 5) WHERE k > <n> ORDER BY id |
+			SELECT value, (SELECT id FROM <table> WHERE item > value ORDER BY item, id LIMIT 1) FROM generate_series(1, 7) |
+			SELECT value, count(*) FROM generate_series(1, 7) CROSS JOIN <table> t WHERE item <op> value AND <plain>
+				GROUP BY 1`,
 	}
 	if decisions {
 		g["table"] = "pay_payment_decisions"
 		g["number"] += " | card_tries | card_fees | score | holdout_weight | version"
 		g["text"] += " | outcome | rule | matched | card_previous"
+		g["s"] += " | 'decline' | 'large'"
 		g["flag"] += " | stopped | _fraud | _fraud | _fraud_mature | busy"
 		g["time"] += " | card_latest"
 	}

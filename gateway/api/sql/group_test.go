@@ -76,6 +76,10 @@ type groupFixture struct {
 
 func startGrouped(t *testing.T) *groupFixture {
 	t.Parallel()
+	return startGroupedAlone(t)
+}
+
+func startGroupedAlone(t *testing.T) *groupFixture {
 	kinds := testapp.Catalog()
 	server := testnode.Serve(t, node.ProcessOptions{Options: node.Options{Catalog: kinds, Shards: groupedShards}})
 	router := server.Node().Router()
@@ -159,7 +163,7 @@ func equalButForRounding(a, b *sqlv1.Row) bool {
 	})
 }
 
-// compare runs a statement as it was written, which any overlay enforces, and then grouped.
+// compare runs a statement as it was written, which any overlay enforces, and then with the leaders' help.
 func (f *groupFixture) compare(text string) {
 	f.T.Helper()
 	s := f.prepare(text)
@@ -197,6 +201,9 @@ func TestGroupsEqualRows(t *testing.T) {
 		for i := range *groupStatements {
 			f.compare(groupedStatements(i%3 > 0).expand(random, "<statement>"))
 			grouped += min(f.groups, 1)
+			if i%2 == 0 {
+				f.compare(groupedStatements(i%3 > 0).expand(random, "<rows>"))
+			}
 		}
 		if f.beforeScan == nil && grouped < *groupStatements/2 {
 			t.Errorf("only %d statements were grouped", grouped)
@@ -224,7 +231,7 @@ func TestGroupsEqualRows(t *testing.T) {
 	check("edited")
 	f.at = past
 	check("in the past")
-	f.at, f.beforeScan = nil, func(r *scan.Request) { r.Grouping = nil }
+	f.at, f.beforeScan = nil, func(r *scan.Request) { r.Grouping, r.Sieve = nil, nil }
 	check("on leaders that do not group")
 }
 

@@ -104,23 +104,10 @@ func (s *Service) Start() {
 
 // prepareSQL looks up topics and apps only if necessary, so that other tables do not depend on their shards.
 func (s *Service) prepareSQL(ctx context.Context, text string, allow func(*sql.Table) error) (*sql.Statement, error) {
-	opts := sql.Options{Limits: s.Limits, Allow: allow}
-	statement, err := sql.Prepare(ctx, s.tables, text, opts)
-	if !sql.IsMissingTable(err) {
-		return statement, err
-	}
-	catalog, err := s.withTopics(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if statement, err = sql.Prepare(ctx, catalog, text, opts); !sql.IsMissingTable(err) {
-		return statement, err
-	}
-	catalog, err = s.withApps(ctx, catalog, text, s.readableApps(ctx))
-	if err != nil {
-		return nil, err
-	}
-	return sql.Prepare(ctx, catalog, text, opts)
+	topics := func(*sql.Catalog) (*sql.Catalog, error) { return s.withTopics(ctx) }
+	apps := func(c *sql.Catalog) (*sql.Catalog, error) { return s.withApps(ctx, c, text, s.readableApps(ctx)) }
+	return sql.Prepare(ctx, s.tables, text,
+		sql.Options{Limits: s.Limits, Allow: allow, Wider: []func(*sql.Catalog) (*sql.Catalog, error){topics, apps}})
 }
 
 // sqlQuery is a prepared statement that holds a slot.

@@ -148,7 +148,9 @@ type PageRequest struct {
 	// If set, the leader may read columnar copies.
 	Columns *Columns `protobuf:"bytes,23,opt,name=columns,proto3" json:"columns,omitempty"`
 	// If set, the leader may return one row for each group of events.
-	Grouping      *Grouping `protobuf:"bytes,24,opt,name=grouping,proto3" json:"grouping,omitempty"`
+	Grouping *Grouping `protobuf:"bytes,24,opt,name=grouping,proto3" json:"grouping,omitempty"`
+	// If set, the leader may omit the events that it rules out.
+	Sieve         *Sieve `protobuf:"bytes,25,opt,name=sieve,proto3" json:"sieve,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -351,6 +353,296 @@ func (x *PageRequest) GetGrouping() *Grouping {
 	return nil
 }
 
+func (x *PageRequest) GetSieve() *Sieve {
+	if x != nil {
+		return x.Sieve
+	}
+	return nil
+}
+
+// Sieve says which events a caller would discard. Package cluster/history/group applies it.
+type Sieve struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The type of the events.
+	Event string `protobuf:"bytes,1,opt,name=event,proto3" json:"event,omitempty"`
+	// The caller wants only the events that meet all of these.
+	Conditions []*Condition `protobuf:"bytes,2,rep,name=conditions,proto3" json:"conditions,omitempty"`
+	// If set, it wants only the first of those.
+	Top           *Top `protobuf:"bytes,3,opt,name=top,proto3" json:"top,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Sieve) Reset() {
+	*x = Sieve{}
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Sieve) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Sieve) ProtoMessage() {}
+
+func (x *Sieve) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Sieve.ProtoReflect.Descriptor instead.
+func (*Sieve) Descriptor() ([]byte, []int) {
+	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Sieve) GetEvent() string {
+	if x != nil {
+		return x.Event
+	}
+	return ""
+}
+
+func (x *Sieve) GetConditions() []*Condition {
+	if x != nil {
+		return x.Conditions
+	}
+	return nil
+}
+
+func (x *Sieve) GetTop() *Top {
+	if x != nil {
+		return x.Top
+	}
+	return nil
+}
+
+// Condition holds if a value is in any of some ranges.
+type Condition struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The value.
+	Input *Input `protobuf:"bytes,1,opt,name=input,proto3" json:"input,omitempty"`
+	// The ranges.
+	Ranges []*Range `protobuf:"bytes,2,rep,name=ranges,proto3" json:"ranges,omitempty"`
+	// It also holds if the record lacks the value.
+	KeepsNull     bool `protobuf:"varint,3,opt,name=keeps_null,json=keepsNull,proto3" json:"keeps_null,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Condition) Reset() {
+	*x = Condition{}
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Condition) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Condition) ProtoMessage() {}
+
+func (x *Condition) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Condition.ProtoReflect.Descriptor instead.
+func (*Condition) Descriptor() ([]byte, []int) {
+	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Condition) GetInput() *Input {
+	if x != nil {
+		return x.Input
+	}
+	return nil
+}
+
+func (x *Condition) GetRanges() []*Range {
+	if x != nil {
+		return x.Ranges
+	}
+	return nil
+}
+
+func (x *Condition) GetKeepsNull() bool {
+	if x != nil {
+		return x.KeepsNull
+	}
+	return false
+}
+
+// Range is a range of numbers or of texts, depending on the type of its input. Times are in Unix microseconds.
+type Range struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The least number.
+	Least float64 `protobuf:"fixed64,1,opt,name=least,proto3" json:"least,omitempty"`
+	// The greatest number.
+	Greatest float64 `protobuf:"fixed64,2,opt,name=greatest,proto3" json:"greatest,omitempty"`
+	// The first text.
+	From []byte `protobuf:"bytes,3,opt,name=from,proto3" json:"from,omitempty"`
+	// The text after the last one. Empty means no bound.
+	To            []byte `protobuf:"bytes,4,opt,name=to,proto3" json:"to,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Range) Reset() {
+	*x = Range{}
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Range) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Range) ProtoMessage() {}
+
+func (x *Range) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Range.ProtoReflect.Descriptor instead.
+func (*Range) Descriptor() ([]byte, []int) {
+	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Range) GetLeast() float64 {
+	if x != nil {
+		return x.Least
+	}
+	return 0
+}
+
+func (x *Range) GetGreatest() float64 {
+	if x != nil {
+		return x.Greatest
+	}
+	return 0
+}
+
+func (x *Range) GetFrom() []byte {
+	if x != nil {
+		return x.From
+	}
+	return nil
+}
+
+func (x *Range) GetTo() []byte {
+	if x != nil {
+		return x.To
+	}
+	return nil
+}
+
+// Top selects the first events in the order of a number or time, and those that tie with them.
+type Top struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The caller keeps either all events of a group or none, so each group has its own first events.
+	Grouping *Grouping `protobuf:"bytes,1,opt,name=grouping,proto3" json:"grouping,omitempty"`
+	// The value by which they are ordered.
+	Order *Input `protobuf:"bytes,2,opt,name=order,proto3" json:"order,omitempty"`
+	// The greatest value comes first.
+	Descending bool `protobuf:"varint,3,opt,name=descending,proto3" json:"descending,omitempty"`
+	// Records that lack the value are always wanted. Otherwise they come last.
+	KeepsNull bool `protobuf:"varint,4,opt,name=keeps_null,json=keepsNull,proto3" json:"keeps_null,omitempty"`
+	// The number of events.
+	Count         uint32 `protobuf:"varint,5,opt,name=count,proto3" json:"count,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Top) Reset() {
+	*x = Top{}
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Top) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Top) ProtoMessage() {}
+
+func (x *Top) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Top.ProtoReflect.Descriptor instead.
+func (*Top) Descriptor() ([]byte, []int) {
+	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *Top) GetGrouping() *Grouping {
+	if x != nil {
+		return x.Grouping
+	}
+	return nil
+}
+
+func (x *Top) GetOrder() *Input {
+	if x != nil {
+		return x.Order
+	}
+	return nil
+}
+
+func (x *Top) GetDescending() bool {
+	if x != nil {
+		return x.Descending
+	}
+	return false
+}
+
+func (x *Top) GetKeepsNull() bool {
+	if x != nil {
+		return x.KeepsNull
+	}
+	return false
+}
+
+func (x *Top) GetCount() uint32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
 // Columns names the parts of an app's events that a caller uses. Rows may have others too.
 type Columns struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -372,7 +664,7 @@ type Columns struct {
 
 func (x *Columns) Reset() {
 	*x = Columns{}
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[1]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -384,7 +676,7 @@ func (x *Columns) String() string {
 func (*Columns) ProtoMessage() {}
 
 func (x *Columns) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[1]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -397,7 +689,7 @@ func (x *Columns) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Columns.ProtoReflect.Descriptor instead.
 func (*Columns) Descriptor() ([]byte, []int) {
-	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{1}
+	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Columns) GetWholeJson() bool {
@@ -453,7 +745,7 @@ type Path struct {
 
 func (x *Path) Reset() {
 	*x = Path{}
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[2]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -465,7 +757,7 @@ func (x *Path) String() string {
 func (*Path) ProtoMessage() {}
 
 func (x *Path) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[2]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -478,7 +770,7 @@ func (x *Path) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Path.ProtoReflect.Descriptor instead.
 func (*Path) Descriptor() ([]byte, []int) {
-	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{2}
+	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Path) GetSteps() []string {
@@ -503,7 +795,7 @@ type Equality struct {
 
 func (x *Equality) Reset() {
 	*x = Equality{}
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[3]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -515,7 +807,7 @@ func (x *Equality) String() string {
 func (*Equality) ProtoMessage() {}
 
 func (x *Equality) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[3]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -528,7 +820,7 @@ func (x *Equality) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Equality.ProtoReflect.Descriptor instead.
 func (*Equality) Descriptor() ([]byte, []int) {
-	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{3}
+	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Equality) GetPaths() []*Path {
@@ -575,7 +867,7 @@ type AppEvents struct {
 
 func (x *AppEvents) Reset() {
 	*x = AppEvents{}
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[4]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -587,7 +879,7 @@ func (x *AppEvents) String() string {
 func (*AppEvents) ProtoMessage() {}
 
 func (x *AppEvents) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[4]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -600,7 +892,7 @@ func (x *AppEvents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppEvents.ProtoReflect.Descriptor instead.
 func (*AppEvents) Descriptor() ([]byte, []int) {
-	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{4}
+	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *AppEvents) GetApp() string {
@@ -673,7 +965,7 @@ type Cursor struct {
 
 func (x *Cursor) Reset() {
 	*x = Cursor{}
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[5]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -685,7 +977,7 @@ func (x *Cursor) String() string {
 func (*Cursor) ProtoMessage() {}
 
 func (x *Cursor) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[5]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -698,7 +990,7 @@ func (x *Cursor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cursor.ProtoReflect.Descriptor instead.
 func (*Cursor) Descriptor() ([]byte, []int) {
-	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{5}
+	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Cursor) GetFirstHash() uint64 {
@@ -762,7 +1054,7 @@ type Page struct {
 
 func (x *Page) Reset() {
 	*x = Page{}
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[6]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -774,7 +1066,7 @@ func (x *Page) String() string {
 func (*Page) ProtoMessage() {}
 
 func (x *Page) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[6]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -787,7 +1079,7 @@ func (x *Page) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Page.ProtoReflect.Descriptor instead.
 func (*Page) Descriptor() ([]byte, []int) {
-	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{6}
+	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Page) GetRows() []byte {
@@ -845,7 +1137,7 @@ type Grouping struct {
 
 func (x *Grouping) Reset() {
 	*x = Grouping{}
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[7]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -857,7 +1149,7 @@ func (x *Grouping) String() string {
 func (*Grouping) ProtoMessage() {}
 
 func (x *Grouping) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[7]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -870,7 +1162,7 @@ func (x *Grouping) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grouping.ProtoReflect.Descriptor instead.
 func (*Grouping) Descriptor() ([]byte, []int) {
-	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{7}
+	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Grouping) GetEvent() string {
@@ -929,7 +1221,7 @@ type Term struct {
 
 func (x *Term) Reset() {
 	*x = Term{}
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[8]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -941,7 +1233,7 @@ func (x *Term) String() string {
 func (*Term) ProtoMessage() {}
 
 func (x *Term) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[8]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -954,7 +1246,7 @@ func (x *Term) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Term.ProtoReflect.Descriptor instead.
 func (*Term) Descriptor() ([]byte, []int) {
-	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{8}
+	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Term) GetInput() *Input {
@@ -1020,7 +1312,7 @@ type Input struct {
 
 func (x *Input) Reset() {
 	*x = Input{}
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[9]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1032,7 +1324,7 @@ func (x *Input) String() string {
 func (*Input) ProtoMessage() {}
 
 func (x *Input) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[9]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1045,7 +1337,7 @@ func (x *Input) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Input.ProtoReflect.Descriptor instead.
 func (*Input) Descriptor() ([]byte, []int) {
-	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{9}
+	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Input) GetSource() Source {
@@ -1103,7 +1395,7 @@ type Bucket struct {
 
 func (x *Bucket) Reset() {
 	*x = Bucket{}
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[10]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1115,7 +1407,7 @@ func (x *Bucket) String() string {
 func (*Bucket) ProtoMessage() {}
 
 func (x *Bucket) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[10]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1128,7 +1420,7 @@ func (x *Bucket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Bucket.ProtoReflect.Descriptor instead.
 func (*Bucket) Descriptor() ([]byte, []int) {
-	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{10}
+	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Bucket) GetUnit() []byte {
@@ -1168,7 +1460,7 @@ type Groups struct {
 
 func (x *Groups) Reset() {
 	*x = Groups{}
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[11]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1180,7 +1472,7 @@ func (x *Groups) String() string {
 func (*Groups) ProtoMessage() {}
 
 func (x *Groups) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[11]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1193,7 +1485,7 @@ func (x *Groups) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Groups.ProtoReflect.Descriptor instead.
 func (*Groups) Descriptor() ([]byte, []int) {
-	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{11}
+	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Groups) GetRows() []uint32 {
@@ -1260,7 +1552,7 @@ type ReplaceRequest struct {
 
 func (x *ReplaceRequest) Reset() {
 	*x = ReplaceRequest{}
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[12]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1272,7 +1564,7 @@ func (x *ReplaceRequest) String() string {
 func (*ReplaceRequest) ProtoMessage() {}
 
 func (x *ReplaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[12]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1285,7 +1577,7 @@ func (x *ReplaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceRequest) Descriptor() ([]byte, []int) {
-	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{12}
+	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ReplaceRequest) GetKind() string {
@@ -1326,7 +1618,7 @@ type RebuiltState struct {
 
 func (x *RebuiltState) Reset() {
 	*x = RebuiltState{}
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[13]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1338,7 +1630,7 @@ func (x *RebuiltState) String() string {
 func (*RebuiltState) ProtoMessage() {}
 
 func (x *RebuiltState) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[13]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1351,7 +1643,7 @@ func (x *RebuiltState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuiltState.ProtoReflect.Descriptor instead.
 func (*RebuiltState) Descriptor() ([]byte, []int) {
-	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{13}
+	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RebuiltState) GetKey() string {
@@ -1393,7 +1685,7 @@ type ReplaceResponse struct {
 
 func (x *ReplaceResponse) Reset() {
 	*x = ReplaceResponse{}
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[14]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1405,7 +1697,7 @@ func (x *ReplaceResponse) String() string {
 func (*ReplaceResponse) ProtoMessage() {}
 
 func (x *ReplaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[14]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1418,7 +1710,7 @@ func (x *ReplaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceResponse.ProtoReflect.Descriptor instead.
 func (*ReplaceResponse) Descriptor() ([]byte, []int) {
-	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{14}
+	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ReplaceResponse) GetResults() []*ReplaceResult {
@@ -1443,7 +1735,7 @@ type ReplaceResult struct {
 
 func (x *ReplaceResult) Reset() {
 	*x = ReplaceResult{}
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[15]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1455,7 +1747,7 @@ func (x *ReplaceResult) String() string {
 func (*ReplaceResult) ProtoMessage() {}
 
 func (x *ReplaceResult) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[15]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1468,7 +1760,7 @@ func (x *ReplaceResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceResult.ProtoReflect.Descriptor instead.
 func (*ReplaceResult) Descriptor() ([]byte, []int) {
-	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{15}
+	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ReplaceResult) GetOutcome() uint32 {
@@ -1496,7 +1788,7 @@ var File_granary_scan_v1_scan_proto protoreflect.FileDescriptor
 
 const file_granary_scan_v1_scan_proto_rawDesc = "" +
 	"\n" +
-	"\x1agranary/scan/v1/scan.proto\x12\x0fgranary.scan.v1\"\x89\x06\n" +
+	"\x1agranary/scan/v1/scan.proto\x12\x0fgranary.scan.v1\"\xb7\x06\n" +
 	"\vPageRequest\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\rR\x06source\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -1523,7 +1815,33 @@ const file_granary_scan_v1_scan_proto_rawDesc = "" +
 	"\fvalue_fields\x18\x15 \x03(\x05R\vvalueFields\x12'\n" +
 	"\x0fdecision_fields\x18\x16 \x03(\x05R\x0edecisionFields\x122\n" +
 	"\acolumns\x18\x17 \x01(\v2\x18.granary.scan.v1.ColumnsR\acolumns\x125\n" +
-	"\bgrouping\x18\x18 \x01(\v2\x19.granary.scan.v1.GroupingR\bgrouping\"\xf0\x01\n" +
+	"\bgrouping\x18\x18 \x01(\v2\x19.granary.scan.v1.GroupingR\bgrouping\x12,\n" +
+	"\x05sieve\x18\x19 \x01(\v2\x16.granary.scan.v1.SieveR\x05sieve\"\x81\x01\n" +
+	"\x05Sieve\x12\x14\n" +
+	"\x05event\x18\x01 \x01(\tR\x05event\x12:\n" +
+	"\n" +
+	"conditions\x18\x02 \x03(\v2\x1a.granary.scan.v1.ConditionR\n" +
+	"conditions\x12&\n" +
+	"\x03top\x18\x03 \x01(\v2\x14.granary.scan.v1.TopR\x03top\"\x88\x01\n" +
+	"\tCondition\x12,\n" +
+	"\x05input\x18\x01 \x01(\v2\x16.granary.scan.v1.InputR\x05input\x12.\n" +
+	"\x06ranges\x18\x02 \x03(\v2\x16.granary.scan.v1.RangeR\x06ranges\x12\x1d\n" +
+	"\n" +
+	"keeps_null\x18\x03 \x01(\bR\tkeepsNull\"]\n" +
+	"\x05Range\x12\x14\n" +
+	"\x05least\x18\x01 \x01(\x01R\x05least\x12\x1a\n" +
+	"\bgreatest\x18\x02 \x01(\x01R\bgreatest\x12\x12\n" +
+	"\x04from\x18\x03 \x01(\fR\x04from\x12\x0e\n" +
+	"\x02to\x18\x04 \x01(\fR\x02to\"\xbf\x01\n" +
+	"\x03Top\x125\n" +
+	"\bgrouping\x18\x01 \x01(\v2\x19.granary.scan.v1.GroupingR\bgrouping\x12,\n" +
+	"\x05order\x18\x02 \x01(\v2\x16.granary.scan.v1.InputR\x05order\x12\x1e\n" +
+	"\n" +
+	"descending\x18\x03 \x01(\bR\n" +
+	"descending\x12\x1d\n" +
+	"\n" +
+	"keeps_null\x18\x04 \x01(\bR\tkeepsNull\x12\x14\n" +
+	"\x05count\x18\x05 \x01(\rR\x05count\"\xf0\x01\n" +
 	"\aColumns\x12\x1d\n" +
 	"\n" +
 	"whole_json\x18\x01 \x01(\bR\twholeJson\x12+\n" +
@@ -1633,48 +1951,59 @@ func file_granary_scan_v1_scan_proto_rawDescGZIP() []byte {
 }
 
 var file_granary_scan_v1_scan_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_granary_scan_v1_scan_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_granary_scan_v1_scan_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
 var file_granary_scan_v1_scan_proto_goTypes = []any{
 	(Source)(0),             // 0: granary.scan.v1.Source
 	(*PageRequest)(nil),     // 1: granary.scan.v1.PageRequest
-	(*Columns)(nil),         // 2: granary.scan.v1.Columns
-	(*Path)(nil),            // 3: granary.scan.v1.Path
-	(*Equality)(nil),        // 4: granary.scan.v1.Equality
-	(*AppEvents)(nil),       // 5: granary.scan.v1.AppEvents
-	(*Cursor)(nil),          // 6: granary.scan.v1.Cursor
-	(*Page)(nil),            // 7: granary.scan.v1.Page
-	(*Grouping)(nil),        // 8: granary.scan.v1.Grouping
-	(*Term)(nil),            // 9: granary.scan.v1.Term
-	(*Input)(nil),           // 10: granary.scan.v1.Input
-	(*Bucket)(nil),          // 11: granary.scan.v1.Bucket
-	(*Groups)(nil),          // 12: granary.scan.v1.Groups
-	(*ReplaceRequest)(nil),  // 13: granary.scan.v1.ReplaceRequest
-	(*RebuiltState)(nil),    // 14: granary.scan.v1.RebuiltState
-	(*ReplaceResponse)(nil), // 15: granary.scan.v1.ReplaceResponse
-	(*ReplaceResult)(nil),   // 16: granary.scan.v1.ReplaceResult
+	(*Sieve)(nil),           // 2: granary.scan.v1.Sieve
+	(*Condition)(nil),       // 3: granary.scan.v1.Condition
+	(*Range)(nil),           // 4: granary.scan.v1.Range
+	(*Top)(nil),             // 5: granary.scan.v1.Top
+	(*Columns)(nil),         // 6: granary.scan.v1.Columns
+	(*Path)(nil),            // 7: granary.scan.v1.Path
+	(*Equality)(nil),        // 8: granary.scan.v1.Equality
+	(*AppEvents)(nil),       // 9: granary.scan.v1.AppEvents
+	(*Cursor)(nil),          // 10: granary.scan.v1.Cursor
+	(*Page)(nil),            // 11: granary.scan.v1.Page
+	(*Grouping)(nil),        // 12: granary.scan.v1.Grouping
+	(*Term)(nil),            // 13: granary.scan.v1.Term
+	(*Input)(nil),           // 14: granary.scan.v1.Input
+	(*Bucket)(nil),          // 15: granary.scan.v1.Bucket
+	(*Groups)(nil),          // 16: granary.scan.v1.Groups
+	(*ReplaceRequest)(nil),  // 17: granary.scan.v1.ReplaceRequest
+	(*RebuiltState)(nil),    // 18: granary.scan.v1.RebuiltState
+	(*ReplaceResponse)(nil), // 19: granary.scan.v1.ReplaceResponse
+	(*ReplaceResult)(nil),   // 20: granary.scan.v1.ReplaceResult
 }
 var file_granary_scan_v1_scan_proto_depIdxs = []int32{
-	6,  // 0: granary.scan.v1.PageRequest.cursor:type_name -> granary.scan.v1.Cursor
-	5,  // 1: granary.scan.v1.PageRequest.app_events:type_name -> granary.scan.v1.AppEvents
-	2,  // 2: granary.scan.v1.PageRequest.columns:type_name -> granary.scan.v1.Columns
-	8,  // 3: granary.scan.v1.PageRequest.grouping:type_name -> granary.scan.v1.Grouping
-	3,  // 4: granary.scan.v1.Columns.paths:type_name -> granary.scan.v1.Path
-	4,  // 5: granary.scan.v1.Columns.equalities:type_name -> granary.scan.v1.Equality
-	3,  // 6: granary.scan.v1.Equality.paths:type_name -> granary.scan.v1.Path
-	6,  // 7: granary.scan.v1.Page.next:type_name -> granary.scan.v1.Cursor
-	12, // 8: granary.scan.v1.Page.groups:type_name -> granary.scan.v1.Groups
-	9,  // 9: granary.scan.v1.Grouping.terms:type_name -> granary.scan.v1.Term
-	10, // 10: granary.scan.v1.Term.input:type_name -> granary.scan.v1.Input
-	11, // 11: granary.scan.v1.Term.buckets:type_name -> granary.scan.v1.Bucket
-	0,  // 12: granary.scan.v1.Input.source:type_name -> granary.scan.v1.Source
-	3,  // 13: granary.scan.v1.Input.paths:type_name -> granary.scan.v1.Path
-	14, // 14: granary.scan.v1.ReplaceRequest.states:type_name -> granary.scan.v1.RebuiltState
-	16, // 15: granary.scan.v1.ReplaceResponse.results:type_name -> granary.scan.v1.ReplaceResult
-	16, // [16:16] is the sub-list for method output_type
-	16, // [16:16] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	10, // 0: granary.scan.v1.PageRequest.cursor:type_name -> granary.scan.v1.Cursor
+	9,  // 1: granary.scan.v1.PageRequest.app_events:type_name -> granary.scan.v1.AppEvents
+	6,  // 2: granary.scan.v1.PageRequest.columns:type_name -> granary.scan.v1.Columns
+	12, // 3: granary.scan.v1.PageRequest.grouping:type_name -> granary.scan.v1.Grouping
+	2,  // 4: granary.scan.v1.PageRequest.sieve:type_name -> granary.scan.v1.Sieve
+	3,  // 5: granary.scan.v1.Sieve.conditions:type_name -> granary.scan.v1.Condition
+	5,  // 6: granary.scan.v1.Sieve.top:type_name -> granary.scan.v1.Top
+	14, // 7: granary.scan.v1.Condition.input:type_name -> granary.scan.v1.Input
+	4,  // 8: granary.scan.v1.Condition.ranges:type_name -> granary.scan.v1.Range
+	12, // 9: granary.scan.v1.Top.grouping:type_name -> granary.scan.v1.Grouping
+	14, // 10: granary.scan.v1.Top.order:type_name -> granary.scan.v1.Input
+	7,  // 11: granary.scan.v1.Columns.paths:type_name -> granary.scan.v1.Path
+	8,  // 12: granary.scan.v1.Columns.equalities:type_name -> granary.scan.v1.Equality
+	7,  // 13: granary.scan.v1.Equality.paths:type_name -> granary.scan.v1.Path
+	10, // 14: granary.scan.v1.Page.next:type_name -> granary.scan.v1.Cursor
+	16, // 15: granary.scan.v1.Page.groups:type_name -> granary.scan.v1.Groups
+	13, // 16: granary.scan.v1.Grouping.terms:type_name -> granary.scan.v1.Term
+	14, // 17: granary.scan.v1.Term.input:type_name -> granary.scan.v1.Input
+	15, // 18: granary.scan.v1.Term.buckets:type_name -> granary.scan.v1.Bucket
+	0,  // 19: granary.scan.v1.Input.source:type_name -> granary.scan.v1.Source
+	7,  // 20: granary.scan.v1.Input.paths:type_name -> granary.scan.v1.Path
+	18, // 21: granary.scan.v1.ReplaceRequest.states:type_name -> granary.scan.v1.RebuiltState
+	20, // 22: granary.scan.v1.ReplaceResponse.results:type_name -> granary.scan.v1.ReplaceResult
+	23, // [23:23] is the sub-list for method output_type
+	23, // [23:23] is the sub-list for method input_type
+	23, // [23:23] is the sub-list for extension type_name
+	23, // [23:23] is the sub-list for extension extendee
+	0,  // [0:23] is the sub-list for field type_name
 }
 
 func init() { file_granary_scan_v1_scan_proto_init() }
@@ -1688,7 +2017,7 @@ func file_granary_scan_v1_scan_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_scan_v1_scan_proto_rawDesc), len(file_granary_scan_v1_scan_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   16,
+			NumMessages:   20,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

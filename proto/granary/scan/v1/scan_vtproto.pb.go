@@ -46,6 +46,18 @@ func (m *PageRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Sieve != nil {
+		size, err := m.Sieve.MarshalToSizedBufferVT(dAtA[:i])
+		if err != nil {
+			return 0, err
+		}
+		i -= size
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(size))
+		i--
+		dAtA[i] = 0x1
+		i--
+		dAtA[i] = 0xca
+	}
 	if m.Grouping != nil {
 		size, err := m.Grouping.MarshalToSizedBufferVT(dAtA[:i])
 		if err != nil {
@@ -269,6 +281,238 @@ func (m *PageRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Source))
 		i--
 		dAtA[i] = 0x8
+	}
+	return len(dAtA) - i, nil
+}
+
+func (m *Sieve) MarshalVT() (dAtA []byte, err error) {
+	if m == nil {
+		return nil, nil
+	}
+	size := m.SizeVT()
+	dAtA = make([]byte, size)
+	n, err := m.MarshalToSizedBufferVT(dAtA[:size])
+	if err != nil {
+		return nil, err
+	}
+	return dAtA[:n], nil
+}
+
+func (m *Sieve) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
+	if m == nil {
+		return 0, nil
+	}
+	i := len(dAtA)
+	_ = i
+	var l int
+	_ = l
+	if m.unknownFields != nil {
+		i -= len(m.unknownFields)
+		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.Top != nil {
+		size, err := m.Top.MarshalToSizedBufferVT(dAtA[:i])
+		if err != nil {
+			return 0, err
+		}
+		i -= size
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(size))
+		i--
+		dAtA[i] = 0x1a
+	}
+	if len(m.Conditions) > 0 {
+		for iNdEx := len(m.Conditions) - 1; iNdEx >= 0; iNdEx-- {
+			size, err := m.Conditions[iNdEx].MarshalToSizedBufferVT(dAtA[:i])
+			if err != nil {
+				return 0, err
+			}
+			i -= size
+			i = protohelpers.EncodeVarint(dAtA, i, uint64(size))
+			i--
+			dAtA[i] = 0x12
+		}
+	}
+	if len(m.Event) > 0 {
+		i -= len(m.Event)
+		copy(dAtA[i:], m.Event)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.Event)))
+		i--
+		dAtA[i] = 0xa
+	}
+	return len(dAtA) - i, nil
+}
+
+func (m *Condition) MarshalVT() (dAtA []byte, err error) {
+	if m == nil {
+		return nil, nil
+	}
+	size := m.SizeVT()
+	dAtA = make([]byte, size)
+	n, err := m.MarshalToSizedBufferVT(dAtA[:size])
+	if err != nil {
+		return nil, err
+	}
+	return dAtA[:n], nil
+}
+
+func (m *Condition) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
+	if m == nil {
+		return 0, nil
+	}
+	i := len(dAtA)
+	_ = i
+	var l int
+	_ = l
+	if m.unknownFields != nil {
+		i -= len(m.unknownFields)
+		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.KeepsNull {
+		i--
+		dAtA[i] = 1
+		i--
+		dAtA[i] = 0x18
+	}
+	if len(m.Ranges) > 0 {
+		for iNdEx := len(m.Ranges) - 1; iNdEx >= 0; iNdEx-- {
+			size, err := m.Ranges[iNdEx].MarshalToSizedBufferVT(dAtA[:i])
+			if err != nil {
+				return 0, err
+			}
+			i -= size
+			i = protohelpers.EncodeVarint(dAtA, i, uint64(size))
+			i--
+			dAtA[i] = 0x12
+		}
+	}
+	if m.Input != nil {
+		size, err := m.Input.MarshalToSizedBufferVT(dAtA[:i])
+		if err != nil {
+			return 0, err
+		}
+		i -= size
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(size))
+		i--
+		dAtA[i] = 0xa
+	}
+	return len(dAtA) - i, nil
+}
+
+func (m *Range) MarshalVT() (dAtA []byte, err error) {
+	if m == nil {
+		return nil, nil
+	}
+	size := m.SizeVT()
+	dAtA = make([]byte, size)
+	n, err := m.MarshalToSizedBufferVT(dAtA[:size])
+	if err != nil {
+		return nil, err
+	}
+	return dAtA[:n], nil
+}
+
+func (m *Range) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
+	if m == nil {
+		return 0, nil
+	}
+	i := len(dAtA)
+	_ = i
+	var l int
+	_ = l
+	if m.unknownFields != nil {
+		i -= len(m.unknownFields)
+		copy(dAtA[i:], m.unknownFields)
+	}
+	if len(m.To) > 0 {
+		i -= len(m.To)
+		copy(dAtA[i:], m.To)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.To)))
+		i--
+		dAtA[i] = 0x22
+	}
+	if len(m.From) > 0 {
+		i -= len(m.From)
+		copy(dAtA[i:], m.From)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.From)))
+		i--
+		dAtA[i] = 0x1a
+	}
+	if m.Greatest != 0 {
+		i -= 8
+		binary.LittleEndian.PutUint64(dAtA[i:], uint64(math.Float64bits(float64(m.Greatest))))
+		i--
+		dAtA[i] = 0x11
+	}
+	if m.Least != 0 {
+		i -= 8
+		binary.LittleEndian.PutUint64(dAtA[i:], uint64(math.Float64bits(float64(m.Least))))
+		i--
+		dAtA[i] = 0x9
+	}
+	return len(dAtA) - i, nil
+}
+
+func (m *Top) MarshalVT() (dAtA []byte, err error) {
+	if m == nil {
+		return nil, nil
+	}
+	size := m.SizeVT()
+	dAtA = make([]byte, size)
+	n, err := m.MarshalToSizedBufferVT(dAtA[:size])
+	if err != nil {
+		return nil, err
+	}
+	return dAtA[:n], nil
+}
+
+func (m *Top) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
+	if m == nil {
+		return 0, nil
+	}
+	i := len(dAtA)
+	_ = i
+	var l int
+	_ = l
+	if m.unknownFields != nil {
+		i -= len(m.unknownFields)
+		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.Count != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Count))
+		i--
+		dAtA[i] = 0x28
+	}
+	if m.KeepsNull {
+		i--
+		dAtA[i] = 1
+		i--
+		dAtA[i] = 0x20
+	}
+	if m.Descending {
+		i--
+		dAtA[i] = 1
+		i--
+		dAtA[i] = 0x18
+	}
+	if m.Order != nil {
+		size, err := m.Order.MarshalToSizedBufferVT(dAtA[:i])
+		if err != nil {
+			return 0, err
+		}
+		i -= size
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(size))
+		i--
+		dAtA[i] = 0x12
+	}
+	if m.Grouping != nil {
+		size, err := m.Grouping.MarshalToSizedBufferVT(dAtA[:i])
+		if err != nil {
+			return 0, err
+		}
+		i -= size
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(size))
+		i--
+		dAtA[i] = 0xa
 	}
 	return len(dAtA) - i, nil
 }
@@ -1332,6 +1576,108 @@ func (m *PageRequest) SizeVT() (n int) {
 		l = m.Grouping.SizeVT()
 		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
+	if m.Sieve != nil {
+		l = m.Sieve.SizeVT()
+		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	n += len(m.unknownFields)
+	return n
+}
+
+func (m *Sieve) SizeVT() (n int) {
+	if m == nil {
+		return 0
+	}
+	var l int
+	_ = l
+	l = len(m.Event)
+	if l > 0 {
+		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if len(m.Conditions) > 0 {
+		for _, e := range m.Conditions {
+			l = e.SizeVT()
+			n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+		}
+	}
+	if m.Top != nil {
+		l = m.Top.SizeVT()
+		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	n += len(m.unknownFields)
+	return n
+}
+
+func (m *Condition) SizeVT() (n int) {
+	if m == nil {
+		return 0
+	}
+	var l int
+	_ = l
+	if m.Input != nil {
+		l = m.Input.SizeVT()
+		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if len(m.Ranges) > 0 {
+		for _, e := range m.Ranges {
+			l = e.SizeVT()
+			n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+		}
+	}
+	if m.KeepsNull {
+		n += 2
+	}
+	n += len(m.unknownFields)
+	return n
+}
+
+func (m *Range) SizeVT() (n int) {
+	if m == nil {
+		return 0
+	}
+	var l int
+	_ = l
+	if m.Least != 0 {
+		n += 9
+	}
+	if m.Greatest != 0 {
+		n += 9
+	}
+	l = len(m.From)
+	if l > 0 {
+		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	l = len(m.To)
+	if l > 0 {
+		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	n += len(m.unknownFields)
+	return n
+}
+
+func (m *Top) SizeVT() (n int) {
+	if m == nil {
+		return 0
+	}
+	var l int
+	_ = l
+	if m.Grouping != nil {
+		l = m.Grouping.SizeVT()
+		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if m.Order != nil {
+		l = m.Order.SizeVT()
+		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if m.Descending {
+		n += 2
+	}
+	if m.KeepsNull {
+		n += 2
+	}
+	if m.Count != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.Count))
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -2015,6 +2361,252 @@ func (m *PageRequest) UnmarshalVT(dAtA []byte) (err error) {
 				return err
 			}
 			iNdEx = postIndex
+		case 25:
+			var postIndex int
+			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Sieve"); err != nil {
+				return err
+			}
+			if m.Sieve == nil {
+				m.Sieve = &Sieve{}
+			}
+			if err := m.Sieve.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
+		default:
+			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
+				return err
+			}
+		}
+	}
+
+	if iNdEx > l {
+		return io.ErrUnexpectedEOF
+	}
+	return nil
+}
+func (m *Sieve) UnmarshalVT(dAtA []byte) (err error) {
+	l := len(dAtA)
+	iNdEx := 0
+	for iNdEx < l {
+		preIndex := iNdEx
+		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "Sieve")
+		if err != nil {
+			return err
+		}
+		iNdEx = next
+		switch fieldNum {
+		case 1:
+			if m.Event, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Event"); err != nil {
+				return err
+			}
+		case 2:
+			var postIndex int
+			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Conditions"); err != nil {
+				return err
+			}
+			m.Conditions = append(m.Conditions, &Condition{})
+			if err := m.Conditions[len(m.Conditions)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
+		case 3:
+			var postIndex int
+			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Top"); err != nil {
+				return err
+			}
+			if m.Top == nil {
+				m.Top = &Top{}
+			}
+			if err := m.Top.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
+		default:
+			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
+				return err
+			}
+		}
+	}
+
+	if iNdEx > l {
+		return io.ErrUnexpectedEOF
+	}
+	return nil
+}
+func (m *Condition) UnmarshalVT(dAtA []byte) (err error) {
+	l := len(dAtA)
+	iNdEx := 0
+	for iNdEx < l {
+		preIndex := iNdEx
+		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "Condition")
+		if err != nil {
+			return err
+		}
+		iNdEx = next
+		switch fieldNum {
+		case 1:
+			var postIndex int
+			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Input"); err != nil {
+				return err
+			}
+			if m.Input == nil {
+				m.Input = &Input{}
+			}
+			if err := m.Input.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
+		case 2:
+			var postIndex int
+			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Ranges"); err != nil {
+				return err
+			}
+			m.Ranges = append(m.Ranges, &Range{})
+			if err := m.Ranges[len(m.Ranges)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
+		case 3:
+			var v int
+			var varint uint64
+			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "KeepsNull"); err != nil {
+				return err
+			}
+			v = int(varint)
+			m.KeepsNull = bool(v != 0)
+		default:
+			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
+				return err
+			}
+		}
+	}
+
+	if iNdEx > l {
+		return io.ErrUnexpectedEOF
+	}
+	return nil
+}
+func (m *Range) UnmarshalVT(dAtA []byte) (err error) {
+	l := len(dAtA)
+	iNdEx := 0
+	for iNdEx < l {
+		preIndex := iNdEx
+		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "Range")
+		if err != nil {
+			return err
+		}
+		iNdEx = next
+		switch fieldNum {
+		case 1:
+			if wireType != 1 {
+				return decode.WrongType(wireType, "Least")
+			}
+			var v uint64
+			if (iNdEx + 8) > l {
+				return io.ErrUnexpectedEOF
+			}
+			v = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
+			iNdEx += 8
+			m.Least = float64(math.Float64frombits(v))
+		case 2:
+			if wireType != 1 {
+				return decode.WrongType(wireType, "Greatest")
+			}
+			var v uint64
+			if (iNdEx + 8) > l {
+				return io.ErrUnexpectedEOF
+			}
+			v = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
+			iNdEx += 8
+			m.Greatest = float64(math.Float64frombits(v))
+		case 3:
+			var postIndex int
+			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "From"); err != nil {
+				return err
+			}
+			m.From = append(m.From[:0], dAtA[iNdEx:postIndex]...)
+			if m.From == nil {
+				m.From = []byte{}
+			}
+			iNdEx = postIndex
+		case 4:
+			var postIndex int
+			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "To"); err != nil {
+				return err
+			}
+			m.To = append(m.To[:0], dAtA[iNdEx:postIndex]...)
+			if m.To == nil {
+				m.To = []byte{}
+			}
+			iNdEx = postIndex
+		default:
+			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
+				return err
+			}
+		}
+	}
+
+	if iNdEx > l {
+		return io.ErrUnexpectedEOF
+	}
+	return nil
+}
+func (m *Top) UnmarshalVT(dAtA []byte) (err error) {
+	l := len(dAtA)
+	iNdEx := 0
+	for iNdEx < l {
+		preIndex := iNdEx
+		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "Top")
+		if err != nil {
+			return err
+		}
+		iNdEx = next
+		switch fieldNum {
+		case 1:
+			var postIndex int
+			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Grouping"); err != nil {
+				return err
+			}
+			if m.Grouping == nil {
+				m.Grouping = &Grouping{}
+			}
+			if err := m.Grouping.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
+		case 2:
+			var postIndex int
+			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Order"); err != nil {
+				return err
+			}
+			if m.Order == nil {
+				m.Order = &Input{}
+			}
+			if err := m.Order.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
+		case 3:
+			var v int
+			var varint uint64
+			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Descending"); err != nil {
+				return err
+			}
+			v = int(varint)
+			m.Descending = bool(v != 0)
+		case 4:
+			var v int
+			var varint uint64
+			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "KeepsNull"); err != nil {
+				return err
+			}
+			v = int(varint)
+			m.KeepsNull = bool(v != 0)
+		case 5:
+			if m.Count, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Count"); err != nil {
+				return err
+			}
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3353,6 +3945,246 @@ func (m *PageRequest) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 				return err
 			}
 			iNdEx = postIndex
+		case 25:
+			var postIndex int
+			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Sieve"); err != nil {
+				return err
+			}
+			if m.Sieve == nil {
+				m.Sieve = &Sieve{}
+			}
+			if err := m.Sieve.UnmarshalVTUnsafe(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
+		default:
+			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
+				return err
+			}
+		}
+	}
+
+	if iNdEx > l {
+		return io.ErrUnexpectedEOF
+	}
+	return nil
+}
+func (m *Sieve) UnmarshalVTUnsafe(dAtA []byte) (err error) {
+	l := len(dAtA)
+	iNdEx := 0
+	for iNdEx < l {
+		preIndex := iNdEx
+		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "Sieve")
+		if err != nil {
+			return err
+		}
+		iNdEx = next
+		switch fieldNum {
+		case 1:
+			if m.Event, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Event"); err != nil {
+				return err
+			}
+		case 2:
+			var postIndex int
+			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Conditions"); err != nil {
+				return err
+			}
+			m.Conditions = append(m.Conditions, &Condition{})
+			if err := m.Conditions[len(m.Conditions)-1].UnmarshalVTUnsafe(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
+		case 3:
+			var postIndex int
+			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Top"); err != nil {
+				return err
+			}
+			if m.Top == nil {
+				m.Top = &Top{}
+			}
+			if err := m.Top.UnmarshalVTUnsafe(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
+		default:
+			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
+				return err
+			}
+		}
+	}
+
+	if iNdEx > l {
+		return io.ErrUnexpectedEOF
+	}
+	return nil
+}
+func (m *Condition) UnmarshalVTUnsafe(dAtA []byte) (err error) {
+	l := len(dAtA)
+	iNdEx := 0
+	for iNdEx < l {
+		preIndex := iNdEx
+		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "Condition")
+		if err != nil {
+			return err
+		}
+		iNdEx = next
+		switch fieldNum {
+		case 1:
+			var postIndex int
+			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Input"); err != nil {
+				return err
+			}
+			if m.Input == nil {
+				m.Input = &Input{}
+			}
+			if err := m.Input.UnmarshalVTUnsafe(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
+		case 2:
+			var postIndex int
+			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Ranges"); err != nil {
+				return err
+			}
+			m.Ranges = append(m.Ranges, &Range{})
+			if err := m.Ranges[len(m.Ranges)-1].UnmarshalVTUnsafe(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
+		case 3:
+			var v int
+			var varint uint64
+			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "KeepsNull"); err != nil {
+				return err
+			}
+			v = int(varint)
+			m.KeepsNull = bool(v != 0)
+		default:
+			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
+				return err
+			}
+		}
+	}
+
+	if iNdEx > l {
+		return io.ErrUnexpectedEOF
+	}
+	return nil
+}
+func (m *Range) UnmarshalVTUnsafe(dAtA []byte) (err error) {
+	l := len(dAtA)
+	iNdEx := 0
+	for iNdEx < l {
+		preIndex := iNdEx
+		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "Range")
+		if err != nil {
+			return err
+		}
+		iNdEx = next
+		switch fieldNum {
+		case 1:
+			if wireType != 1 {
+				return decode.WrongType(wireType, "Least")
+			}
+			var v uint64
+			if (iNdEx + 8) > l {
+				return io.ErrUnexpectedEOF
+			}
+			v = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
+			iNdEx += 8
+			m.Least = float64(math.Float64frombits(v))
+		case 2:
+			if wireType != 1 {
+				return decode.WrongType(wireType, "Greatest")
+			}
+			var v uint64
+			if (iNdEx + 8) > l {
+				return io.ErrUnexpectedEOF
+			}
+			v = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
+			iNdEx += 8
+			m.Greatest = float64(math.Float64frombits(v))
+		case 3:
+			var postIndex int
+			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "From"); err != nil {
+				return err
+			}
+			m.From = dAtA[iNdEx:postIndex]
+			iNdEx = postIndex
+		case 4:
+			var postIndex int
+			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "To"); err != nil {
+				return err
+			}
+			m.To = dAtA[iNdEx:postIndex]
+			iNdEx = postIndex
+		default:
+			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
+				return err
+			}
+		}
+	}
+
+	if iNdEx > l {
+		return io.ErrUnexpectedEOF
+	}
+	return nil
+}
+func (m *Top) UnmarshalVTUnsafe(dAtA []byte) (err error) {
+	l := len(dAtA)
+	iNdEx := 0
+	for iNdEx < l {
+		preIndex := iNdEx
+		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "Top")
+		if err != nil {
+			return err
+		}
+		iNdEx = next
+		switch fieldNum {
+		case 1:
+			var postIndex int
+			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Grouping"); err != nil {
+				return err
+			}
+			if m.Grouping == nil {
+				m.Grouping = &Grouping{}
+			}
+			if err := m.Grouping.UnmarshalVTUnsafe(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
+		case 2:
+			var postIndex int
+			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Order"); err != nil {
+				return err
+			}
+			if m.Order == nil {
+				m.Order = &Input{}
+			}
+			if err := m.Order.UnmarshalVTUnsafe(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
+		case 3:
+			var v int
+			var varint uint64
+			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Descending"); err != nil {
+				return err
+			}
+			v = int(varint)
+			m.Descending = bool(v != 0)
+		case 4:
+			var v int
+			var varint uint64
+			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "KeepsNull"); err != nil {
+				return err
+			}
+			v = int(varint)
+			m.KeepsNull = bool(v != 0)
+		case 5:
+			if m.Count, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Count"); err != nil {
+				return err
+			}
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
