@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -85,7 +86,11 @@ func ownCPU(who int) float64 {
 }
 
 func (b *bench) command(ctx context.Context, c call) (any, error) {
-	cmd := b.node.host.command(ctx, b.node.v.binary.path, append([]string{"--output=json"}, c.args...)...)
+	args := append([]string{"--output=json"}, c.args...)
+	if !slices.Contains(args, "restore") && !slices.Contains(args, "verify") { // these call no node
+		args = append(args, "--timeout", settleTimeout.String())
+	}
+	cmd := b.node.host.command(ctx, b.node.v.binary.path, args...)
 	cmd.Stdin = strings.NewReader(c.stdin)
 	out, err := cmd.Output()
 	if err != nil {
