@@ -44,7 +44,7 @@ func (b *Backlog) add(shard uint64, n int64) bool {
 
 // Release records applied entries and reports whether the scheduler needs a [Resume].
 func (b *Backlog) Release(shard uint64, c *actors.Committed) bool {
-	n := size(c)
+	n := Size(c)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.bytes[shard] -= n
@@ -78,7 +78,8 @@ func (b *Backlog) Stats() (waiting int64, pauses uint64) {
 	return b.total, b.pauses
 }
 
-func size(c *actors.Committed) (n int64) {
+// Size is what committed entries add to the backlog.
+func Size(c *actors.Committed) (n int64) {
 	for _, e := range c.Entries {
 		n += Overhead + int64(len(e.GetData()))
 	}

@@ -199,7 +199,7 @@ func (s *Scheduler) committed(shard uint64, c *actors.Committed) error {
 		s.ConfChanges.Add(uint64(len(c.Confs)))
 		s.open.reconfigured = append(s.open.reconfigured, shard)
 	}
-	if shard != persistence.MetaShard && s.Backlog.add(shard, size(c)) {
+	if shard != persistence.MetaShard && s.Backlog.add(shard, Size(c)) {
 		return s.host.Hold(shard, true)
 	}
 	return nil

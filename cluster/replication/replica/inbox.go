@@ -5,6 +5,7 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/actors/heat"
+	"github.com/granary-dev/granary/cluster/replication/multiraft"
 	"github.com/granary-dev/granary/cluster/routing"
 )
 
@@ -15,6 +16,10 @@ const (
 	maxRequests    = 16 << 10
 )
 
+// maxWaitingEntries bounds the bytes of committed entries that wait for a follower's tick. It is below the backlog at
+// which their delivery may pause.
+const maxWaitingEntries = 32 << 10
+
 type inbox struct {
 	inputs                  []any
 	events, bytes, requests int
@@ -22,7 +27,9 @@ type inbox struct {
 	overloaded, closed      bool
 	// woken is set once the driver knows of the inputs. acksWait says that a tick will come before any ack is needed.
 	woken, acksWait bool
-	room            chan struct{} // closed when blocked publishers should retry
+	// entryRoom is how many more bytes of committed entries may wait for a tick.
+	entryRoom int64
+	room      chan struct{} // closed when blocked publishers should retry
 }
 
 // wakeUp only causes a Run.
@@ -45,18 +52,28 @@ func (r *Replica) pushAndUnlock(in any) {
 	if !r.inbox.closed {
 		r.inbox.inputs = append(r.inbox.inputs, in)
 	}
-	first := !r.inbox.woken && !r.inbox.canWait(in)
+	first := !r.inbox.woken && !r.inbox.delay(in)
 	r.inbox.woken = r.inbox.woken || first
+	if !r.inbox.woken {
+		r.awake.Store(true)
+	}
 	r.mu.Unlock()
 	if first {
 		r.wake()
 	}
 }
 
-// canWait reports whether an input needs no Run of its own. Whatever depends on an ack is queued after it.
-func (q *inbox) canWait(in any) bool {
-	ack, ok := in.(*actors.Ack)
-	return ok && q.acksWait && !ack.Refused
+// delay reports whether an input waits for the next input or tick, instead of causing a Run of its own. Whatever
+// depends on it is queued after it.
+func (q *inbox) delay(input any) bool {
+	switch in := input.(type) {
+	case *actors.Ack:
+		return q.acksWait && !in.Refused
+	case *actors.Committed:
+		q.entryRoom -= multiraft.Size(in)
+		return q.entryRoom > 0 && len(in.Confs) == 0
+	}
+	return false
 }
 
 func (r *Replica) take(now int64) (inputs []any, paused bool) {
@@ -65,7 +82,7 @@ func (r *Replica) take(now int64) (inputs []any, paused bool) {
 	q := &r.inbox
 	inputs = q.inputs
 	q.inputs, q.events, q.bytes, r.spare = r.spare, 0, 0, nil
-	q.woken, q.acksWait = false, false
+	q.woken, q.acksWait, q.entryRoom = false, false, 0
 	q.shedder.run(now)
 	return inputs, r.status.Paused
 }

@@ -103,7 +103,7 @@ func (s *Set) Stats() (sum Stats) {
 // Accepting reports whether the replica leads and is not about to give up its leadership.
 func (r *Replica) Accepting() bool { return r.accepting.Load() }
 
-// Awake reports whether the replica needs every tick.
+// Awake reports whether the replica needs the next tick.
 func (r *Replica) Awake() bool { return r.awake.Load() }
 
 // Started is closed once the replica has led or has turned out to be unable to.
@@ -137,6 +137,9 @@ func (r *Replica) publish(now int64, paused bool) {
 	r.accepting.Store(m != nil && m.Leading() && !st.Paused && !st.Evacuating)
 	r.awake.Store(restarting || m != nil && m.Awake(now))
 	q.acksWait = r.Awake() && r.Accepting() && !m.AwaitsAcks()
+	if r.serving() && m.Term() == 0 && !r.pendingCopy.Load().Active() { // only a split waits for a follower
+		q.entryRoom = maxWaitingEntries
+	}
 	q.overloaded = restarting || r.parkedFull() || m != nil && m.Overloaded()
 	if q.room != nil && !q.overloaded && q.events < MaxQueued && q.bytes < MaxQueuedBytes {
 		close(q.room)
