@@ -15,8 +15,8 @@ const (
 	cacheHeadroom = 1 << 30
 )
 
-// gcPercent is GOGC for a live heap. The headroom grows with the cost of marking, so that the GC's share of the CPU does
-// not rise while the caches fill.
+// gcPercent is GOGC for a live heap. The headroom grows with the cost of marking, so that the GC's share of the CPU
+// does not rise while the caches fill.
 func gcPercent(live, scannable uint64) int {
 	headroom := max(minHeadroom, min(live, max(cacheHeadroom, 2*scannable)))
 	return int(min(max(100*headroom/max(live, 1), 25), 400))
