@@ -19,7 +19,7 @@ from ._app import (
     Shadow,
 )
 from ._client import Client
-from ._consumer import Message
+from ._consumer import Batch, Message
 from ._credentials import Credentials
 from ._errors import (
     Aborted,
@@ -45,6 +45,7 @@ __all__ = [
     "Actor",
     "AlreadyExists",
     "App",
+    "Batch",
     "Client",
     "Column",
     "Contribution",

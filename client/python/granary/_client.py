@@ -10,7 +10,7 @@ from . import _events, _sql
 from ._app import App, AsyncApp
 from ._batch import key_or_new
 from ._blocking import BlockingRuntime, blocking, run
-from ._consumer import Consumer, Message
+from ._consumer import Batch, Consumer, Message
 from ._credentials import Credentials
 from ._events import Event, Result, TopicMessage
 from ._json import dumps
@@ -159,7 +159,23 @@ class Client:
         """
         consumer = Consumer(self._transport, Message, subscription, max_messages, idle_timeout, stop)
         try:
-            while message := run(consumer.next()):
-                yield message
+            while messages := run(consumer.next(1)):
+                yield messages[0]
+        finally:
+            run(consumer.close())
+
+    def consume_batches(
+        self,
+        subscription: str,
+        *,
+        max_messages: int = 100,
+        idle_timeout: float | None = None,
+        stop: threading.Event | None = None,
+    ) -> Generator[Batch, None, None]:
+        """Like `consume`, but yield up to `max_messages` at a time, which one call can acknowledge."""
+        consumer = Consumer(self._transport, Message, subscription, max_messages, idle_timeout, stop)
+        try:
+            while messages := run(consumer.next()):
+                yield Batch(messages)
         finally:
             run(consumer.close())

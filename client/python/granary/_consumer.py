@@ -7,7 +7,7 @@ import math
 import time
 import uuid
 from collections import deque
-from collections.abc import Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, Generic, Protocol, TypeVar
 
 from . import _decided
@@ -20,6 +20,9 @@ from ._transport import Request, Send, Transport
 # Seconds that a pull waits for messages, and so the longest delay of a stop.
 _PULL_WAIT = 5.0
 _CLOSE_TIMEOUT = 5.0
+_SHORTEST_LEASE = "0.1s"
+
+M = TypeVar("M", bound="Delivery")
 
 
 def _request(method: str, subscription: str, **fields: object) -> Request:
@@ -36,18 +39,47 @@ class _Lease:
         self._ordered = pulled.get("ordered", False)
         self._duration = float(pulled["leaseDuration"].removesuffix("s"))
         self._waiting = deque(pulled["messages"])
+        self._first_nacked: dict[tuple[str, str], int] = {}
         self.end = transport.runtime.every(self._duration / 3, self._extend)
 
-    def take(self) -> Mapping[str, Any] | None:
-        """Return the next message, if the lease still holds one."""
-        return self._waiting.popleft() if self._waiting and not self.lost else None
+    def take(self, message_class: type[M], count: float) -> list[M]:
+        """Return up to `count` of the next messages that the lease still holds."""
+        messages: list[M] = []
+        while self._waiting and not self.lost and len(messages) < count:
+            message = message_class(self, self._waiting.popleft())
+            if not self.was_taken_back(message):
+                messages.append(message)
+        return messages
 
-    def skip_key(self, grain: str, key: str) -> None:
+    def was_taken_back(self, message: "Delivery") -> bool:
         """In the ordered modes, a nack also takes back the later messages of its key."""
-        if self._ordered and key:
-            self._waiting = deque(m for m in self._waiting if (m.get("grain", ""), m.get("key")) != (grain, key))
+        return message._ack_id > self._first_nacked.get((message.grain, message.key), math.inf)
 
-    async def call(self, method: str, timeout: float | None, **fields: object) -> bool:
+    def note_nack(self, message: "Delivery") -> None:
+        """It precedes the call, so that a batch does not acknowledge the message if the call fails."""
+        if message._settled or self.was_taken_back(message):
+            return
+        message._nacked = True
+        if self._ordered and message.key:
+            self._first_nacked[message.grain, message.key] = message._ack_id
+
+    async def settle(
+        self, method: str, messages: Sequence["Delivery"], timeout: float | None, **fields: object
+    ) -> bool:
+        """Ack or nack some messages in one call."""
+        if not messages:
+            return True
+        held = await self._call(method, timeout, ackIds=[str(message._ack_id) for message in messages], **fields)
+        for message in messages:
+            message._settled = True
+        return held
+
+    async def expire(self, timeout: float | None) -> None:
+        """End the lease as a crash does. The server then finds out which of its messages is the poison one."""
+        self.end()
+        await self._call("Extend", timeout, leaseDuration=_SHORTEST_LEASE)
+
+    async def _call(self, method: str, timeout: float | None, **fields: object) -> bool:
         """Return False if the lease no longer holds the messages."""
         request = _request(method, self._subscription, lease=self._id, **fields)
         try:
@@ -62,7 +94,7 @@ class _Lease:
     async def _extend(self) -> None:
         if not self.lost:
             with contextlib.suppress(GranaryError):  # a lasting failure also fails the next ack
-                await self.call("Extend", self._duration)
+                await self._call("Extend", self._duration)
 
 
 class Delivery:
@@ -80,8 +112,8 @@ class Delivery:
         self.time = parse_time(fields["time"])
         self.attempt: int = fields.get("attempt", 1)
         self.tombstone: bool = fields.get("tombstone", False)
-        self._lease, self._ack_id = lease, fields.get("ackId", "0")
-        self._settled_by: str | None = None
+        self._lease, self._ack_id = lease, int(fields.get("ackId", 0))
+        self._settled = self._nacked = False
 
     def __repr__(self) -> str:
         return f"Message(id={self.id!r}, key={self.key!r}, data={self.data!r}, attempt={self.attempt})"
@@ -98,12 +130,11 @@ class Delivery:
 
     async def _nack(self, reason: str, delay: float | None, dead_letter: bool, timeout: float | None) -> None:
         duration = None if delay is None else format_duration(delay)
-        await self._settle("Nack", timeout, reason=reason, delay=duration, deadLetter=dead_letter)
+        self._lease.note_nack(self)
+        await self._lease.settle("Nack", [self], timeout, reason=reason, delay=duration, deadLetter=dead_letter)
 
-    async def _settle(self, method: str, timeout: float | None, **fields: object) -> bool:
-        held = await self._lease.call(method, timeout, ackIds=[self._ack_id], **fields)
-        self._settled_by = self._settled_by or method
-        return held
+    async def _ack(self, timeout: float | None) -> bool:
+        return await self._lease.settle("Ack", [self], timeout)
 
 
 class Message(Delivery):
@@ -111,7 +142,7 @@ class Message(Delivery):
 
     def ack(self, *, timeout: float | None = None) -> bool:
         """Acknowledge durably. False means that the lease was lost, so the message is delivered again."""
-        return run(self._settle("Ack", timeout))
+        return run(self._ack(timeout))
 
     def nack(
         self, reason: str = "", *, delay: float | None = None, dead_letter: bool = False, timeout: float | None = None
@@ -120,15 +151,42 @@ class Message(Delivery):
         run(self._nack(reason, delay, dead_letter, timeout))
 
 
+class Deliveries(Generic[M]):
+    """What the batches of both clients have in common."""
+
+    def __init__(self, messages: list[M]) -> None:
+        self.messages = tuple(messages)
+        """All messages of the batch. There is at least one."""
+        self._lease = messages[0]._lease
+
+    def __iter__(self) -> Iterator[M]:
+        """Yield the messages, except those that a nack has returned."""
+        return (m for m in self.messages if not m._nacked and not self._lease.was_taken_back(m))
+
+    async def _ack(self, messages: Iterable[M] | None, timeout: float | None) -> bool:
+        chosen = list(self if messages is None else messages)
+        if any(message._lease is not self._lease for message in chosen):
+            raise ValueError("a message belongs to another batch; acknowledge it with that one")
+        return await self._lease.settle("Ack", chosen, timeout)
+
+
+class Batch(Deliveries[Message]):
+    """The messages of one pull. Call `ack` before taking the next batch."""
+
+    def ack(self, messages: Iterable[Message] | None = None, *, timeout: float | None = None) -> bool:
+        """Acknowledge some messages durably in one call, by default all that no nack has returned.
+
+        False means that the lease was lost, so they are delivered again.
+        """
+        return run(self._ack(messages, timeout))
+
+
 class _Flag(Protocol):
     def is_set(self) -> bool: ...
 
 
-M = TypeVar("M", bound=Delivery)
-
-
 class Consumer(Generic[M]):
-    """Delivers the messages of a subscription one at a time. `close` must follow."""
+    """Delivers the messages of a subscription. `close` must follow."""
 
     def __init__(
         self,
@@ -146,16 +204,16 @@ class Consumer(Generic[M]):
         self._release = _request("Release", subscription, consumer=self._id)
         self._holding = False  # whether a lost response or an abandoned batch may have left messages leased
         self._lease: _Lease | None = None
-        self._current: M | None = None
+        self._current: list[M] = []
         self._closed = self._released = False
 
-    async def next(self) -> M | None:
-        """Return the next message, or None once `stop` is set or none has arrived for `idle_timeout` seconds."""
+    async def next(self, count: float = math.inf) -> list[M]:
+        """Return up to `count` messages of one lease, or none once `stop` is set or `idle_timeout` has passed."""
         await self._finish_current("the consumer did not acknowledge the message", None)
         idle_at = time.monotonic() + self._idle_timeout
         while not self._closed and not (self._stop and self._stop.is_set()):
-            if self._lease and (fields := self._lease.take()):
-                self._current = self._message_class(self._lease, fields)
+            self._current = self._lease.take(self._message_class, count) if self._lease else []
+            if self._current:
                 return self._current
             self._end_lease()
             pulled = await self._pull(idle_at)
@@ -165,10 +223,10 @@ class Consumer(Generic[M]):
             self._holding = False
             if time.monotonic() >= idle_at:
                 break
-        return None
+        return []
 
     async def close(self) -> None:
-        """Nack the current message, and release the others. It may be called again."""
+        """Return the current messages, and release the others. It may be called again."""
         self._closed = True
         try:
             with contextlib.suppress(GranaryError):  # counting the attempt moves a poison message to the dead letters
@@ -181,13 +239,13 @@ class Consumer(Generic[M]):
                 await self._transport.call(self._release, self._transport.deadline(_CLOSE_TIMEOUT), hedge=False)
 
     async def _finish_current(self, reason: str, timeout: float | None) -> None:
-        message, self._current = self._current, None
-        if not message:
-            return
-        if not message._settled_by:
-            await message._nack(reason, None, False, timeout)
-        if message._settled_by == "Nack":
-            message._lease.skip_key(message.grain, message.key)
+        messages, self._current = self._current, []
+        unsettled = [m for m in messages if not m._settled and not m._lease.was_taken_back(m)]
+        if len(unsettled) == 1:
+            await unsettled[0]._nack(reason, None, False, timeout)
+        elif unsettled:
+            await unsettled[0]._lease.expire(timeout)
+            self._released = True  # a release would count no attempt
 
     def _end_lease(self) -> None:
         if self._lease:

@@ -2,15 +2,15 @@
 
 import asyncio
 import functools
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Iterable
 
 from ._actor import AsyncActor as Actor
 from ._app import AsyncApp as App
 from ._asyncio import AsyncioRuntime
 from ._client import Calls
-from ._consumer import Consumer, Delivery
+from ._consumer import Consumer, Deliveries, Delivery
 
-__all__ = ["Actor", "App", "Client", "Message"]
+__all__ = ["Actor", "App", "Batch", "Client", "Message"]
 
 
 class Message(Delivery):
@@ -18,13 +18,21 @@ class Message(Delivery):
 
     async def ack(self, *, timeout: float | None = None) -> bool:
         """Acknowledge durably. False means that the lease was lost, so the message is delivered again."""
-        return await self._settle("Ack", timeout)
+        return await self._ack(timeout)
 
     async def nack(
         self, reason: str = "", *, delay: float | None = None, dead_letter: bool = False, timeout: float | None = None
     ) -> None:
         """Report a failed attempt. The message returns after `delay` seconds, or the subscription's backoff."""
         await self._nack(reason, delay, dead_letter, timeout)
+
+
+class Batch(Deliveries[Message]):
+    """The messages of one pull. Await `ack` before taking the next batch."""
+
+    async def ack(self, messages: Iterable[Message] | None = None, *, timeout: float | None = None) -> bool:
+        """Acknowledge some messages durably in one call, as `granary.Batch.ack` does."""
+        return await self._ack(messages, timeout)
 
 
 class Client(Calls):
@@ -72,8 +80,25 @@ class Client(Calls):
         consumer = Consumer(self._transport, Message, subscription, max_messages, idle_timeout, stop)
         closing = self._consumers[consumer] = asyncio.Lock()
         try:
-            while message := await consumer.next():
-                yield message
+            while messages := await consumer.next(1):
+                yield messages[0]
+        finally:
+            await self._close_consumer(consumer, closing)
+
+    async def consume_batches(
+        self,
+        subscription: str,
+        *,
+        max_messages: int = 100,
+        idle_timeout: float | None = None,
+        stop: asyncio.Event | None = None,
+    ) -> AsyncGenerator[Batch, None]:
+        """Like `consume`, but yield up to `max_messages` at a time, which one call can acknowledge."""
+        consumer = Consumer(self._transport, Message, subscription, max_messages, idle_timeout, stop)
+        closing = self._consumers[consumer] = asyncio.Lock()
+        try:
+            while messages := await consumer.next():
+                yield Batch(messages)
         finally:
             await self._close_consumer(consumer, closing)
 

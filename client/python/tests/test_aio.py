@@ -109,6 +109,12 @@ class Aio(TestCase, unittest.IsolatedAsyncioTestCase):
                     self.assertTrue(await message.ack())
         self.assertEqual(calls(node).replace(" Extend", ""), "Pull Nack0 Ack2 Pull Release")
 
+    async def test_a_batch_is_acknowledged_in_one_call(self):
+        node = self.node(batch("abc"), {})
+        async with connect(node) as client:
+            self.assertEqual([await b.ack() async for b in client.consume_batches("s", idle_timeout=0)], [True])
+        self.assertEqual(calls(node), "Pull Ack012 Pull Release")
+
     async def test_close_waits_for_a_loop_that_was_left(self):
         node = self.node(batch("ab"), {})
         async with connect(node) as client:

@@ -8,6 +8,8 @@ from unittest.mock import patch
 
 from mock_node import DROP, HANG, TestCase, refusal
 
+from granary import GranaryError
+
 
 def batch(keys, duration="3600s"):
     messages = [{"id": str(i), "ackId": str(i), "key": k, "time": "2026-03-01T12:00:00Z"} for i, k in enumerate(keys)]
@@ -32,6 +34,48 @@ class Consumer(TestCase):
         for _ in self.client(node).consume("s"):
             break
         self.assertEqual(calls(node), "Pull Nack0 Release")
+
+    def test_a_batch_is_acknowledged_in_one_call(self):
+        node = self.node(batch("abc"), {})
+        self.assertEqual([b.ack() for b in self.client(node).consume_batches("s", idle_timeout=0)], [True])
+        self.assertEqual(calls(node), "Pull Ack012 Pull Release")
+
+    def test_a_batch_omits_what_a_nack_has_returned(self):
+        for ordered, want in (True, "013"), (False, "0134"):
+            node, handled = self.node(batch("ababa") | {"ordered": ordered}, {}), ""
+            for pulled in self.client(node).consume_batches("s", idle_timeout=0):
+                for message in pulled:
+                    if message.id == "2":
+                        message.nack()
+                    else:
+                        handled += message.id
+                pulled.ack()
+            self.assertEqual((handled, calls(node)), (want, f"Pull Nack2 Ack{want} Pull Release"))
+
+    def test_a_batch_does_not_acknowledge_a_message_whose_nack_failed(self):
+        node = self.node(batch("ab"), refusal("permission_denied", "DENIED"), {})
+        for pulled in self.client(node).consume_batches("s", idle_timeout=0):
+            self.failure(GranaryError, pulled.messages[0].nack)
+            pulled.ack()
+        self.assertEqual(calls(node), "Pull Nack0 Ack1 Nack0 Pull Release")
+
+    def test_the_rest_of_a_batch_is_nacked_only_if_it_is_one_message(self):
+        for acked, want in (2, "Pull Ack01 Nack2 Release"), (1, "Pull Ack0 Extend"), (0, "Pull Extend"):
+            node = self.node(batch("abc"), {})
+            for pulled in self.client(node).consume_batches("s"):
+                self.assertTrue(pulled.ack(pulled.messages[:acked]))
+                break
+            self.assertEqual(calls(node), want)
+        self.assertEqual(node.calls[-1].body["leaseDuration"], "0.1s")
+
+    def test_a_batch_reports_a_lost_lease_and_refuses_other_messages(self):
+        node = self.node(batch("ab"), refusal("failed_precondition", "LEASE_EXPIRED"), {}, batch("a"), {})
+        batches = self.client(node).consume_batches("s")
+        first = next(batches)
+        self.assertFalse(first.ack())
+        self.failure(ValueError, next(batches).ack, first.messages)
+        batches.close()
+        self.assertEqual(calls(node), "Pull Ack01 Release Pull Nack0 Release")
 
     def test_a_consumed_decision_is_that_of_decide_without_its_features(self):
         for case in json.loads(Path(__file__).parents[2].joinpath("testdata/decisions.json").read_text()):

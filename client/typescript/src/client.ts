@@ -1,6 +1,6 @@
 import { App } from './app.js';
 import { keyOrNew } from './batch.js';
-import { consume, type ConsumeOptions, type Message } from './consumer.js';
+import { consume, consumeBatches, type Batch, type ConsumeOptions, type Message } from './consumer.js';
 import { credentialsFromEnv, type Credentials } from './credentials.js';
 import { ask, publish, publishMessages, type Event, type Result, type TopicMessage } from './events.js';
 import { stringifyProto, type JsonObject } from './json.js';
@@ -90,6 +90,11 @@ export class Client {
    */
   consume(subscription: string, options: ConsumeOptions = {}): AsyncGenerator<Message, void> {
     return consume(this.#transport, subscription, options);
+  }
+
+  /** Like `consume`, but yields up to `maxMessages` at a time, which one call can acknowledge. */
+  consumeBatches(subscription: string, options: ConsumeOptions = {}): AsyncGenerator<Batch, void> {
+    return consumeBatches(this.#transport, subscription, options, Infinity);
   }
 
   async #read(method: string, fields: object, options: PastOptions): Promise<JsonObject> {

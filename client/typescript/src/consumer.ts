@@ -9,6 +9,7 @@ import type { CallOptions } from './options.js';
 import type { Request, Send, Transport } from './transport.js';
 
 const pullWaitMs = 5000;
+const shortestLease = '0.1s';
 /** @internal */
 export const whileClosing = { timeoutMs: 5000 };
 
@@ -17,7 +18,7 @@ export interface ConsumeOptions {
   maxMessages?: number;
   /** Ends the loop after this long without a message. */
   idleTimeoutMs?: number;
-  /** Ends the loop without an error, after the current message. */
+  /** Ends the loop without an error, after the current message or batch. */
   signal?: AbortSignal;
 }
 
@@ -53,6 +54,17 @@ export interface Message {
   nack(reason?: string, options?: NackOptions): Promise<void>;
 }
 
+/** The messages of one pull. Await `ack` before taking the next batch. Iteration omits what a nack has returned. */
+export interface Batch extends Iterable<Message> {
+  /** All messages of the batch. There is at least one. */
+  messages: readonly Message[];
+  /**
+   * Acknowledges some messages durably in one call, by default all that no nack has returned. False means that the
+   * lease was lost, so they are delivered again.
+   */
+  ack(messages?: Iterable<Message>, options?: CallOptions): Promise<boolean>;
+}
+
 type PulledMessage = Partial<Pick<Message, 'key' | 'headers' | 'type' | 'grain' | 'attempt' | 'tombstone'>> & {
   id: string;
   time: string;
@@ -74,11 +86,18 @@ function request(method: string, fields: object): Request {
 
 function ignore(): void {}
 
+const keyOf = (message: PulledMessage) => stringify([message.grain, message.key]);
+const ackIdOf = (message: PulledMessage) => BigInt(message.ackId ?? 0);
+
 /** The messages of one pull. */
 class Lease {
+  /** Whether the lease is left to expire. A release would count no attempt. */
+  expiring = false;
   #lost = false;
+  readonly #ended = new AbortController();
   /** The first Ack or Nack of each message, which the caller may not have awaited. */
   readonly #settled = new Map<PulledMessage, { method: string; held: Promise<boolean> }>();
+  readonly #firstNacked = new Map<string, bigint>();
 
   constructor(
     readonly transport: Transport,
@@ -86,30 +105,52 @@ class Lease {
     readonly pulled: PullResponse,
   ) {}
 
-  /** Yields the messages, and returns whether any may be left. */
-  async *deliver(signal?: AbortSignal): AsyncGenerator<Message, boolean> {
-    const ended = new AbortController();
-    const returned = new Set<string>(); // in the ordered modes, a nack also takes back the later messages of its key
-    let current: PulledMessage | undefined;
-    this.#keepAlive(ended.signal).catch(ignore);
+  /** Yields batches of up to `size` messages, and returns whether any may be left. */
+  async *deliver(size: number, signal?: AbortSignal): AsyncGenerator<Batch, boolean> {
+    const all = this.pulled.messages ?? [];
+    let current: PulledMessage[] | undefined;
+    this.#keepAlive(this.#ended.signal).catch(ignore);
     try {
-      for (const fields of this.pulled.messages ?? []) {
+      for (let start = 0; start < all.length; start += size) {
         if (this.#lost || signal?.aborted) return true;
-        const key = stringify([fields.grain, fields.key]);
-        if (returned.has(key)) continue;
-        current = fields;
-        yield this.#message(fields);
+        const messages = all.slice(start, start + size).filter((fields) => !this.#wasTakenBack(fields));
+        if (messages.length === 0) continue;
+        current = messages;
+        yield this.#batch(messages);
         current = undefined;
-        const method = await this.#finish(fields, 'the consumer did not acknowledge the message', {});
-        if (method === 'Nack' && fields.key && this.pulled.ordered) returned.add(key);
+        await this.#finish(messages, 'the consumer did not acknowledge the message', {});
       }
       return this.#lost;
     } finally {
-      ended.abort();
+      this.#ended.abort();
       // Counting the attempt lets a poison message reach the dead-letter topic.
       const reason = 'the consumer stopped while handling the message';
       if (current) await this.#finish(current, reason, whileClosing).catch(ignore);
     }
+  }
+
+  /** In the ordered modes, a nack also takes back the later messages of its key. */
+  #wasTakenBack(message: PulledMessage): boolean {
+    return this.#firstNacked.size > 0 && ackIdOf(message) > (this.#firstNacked.get(keyOf(message)) ?? Infinity);
+  }
+
+  #batch(pulled: PulledMessage[]): Batch {
+    const fieldsOf = new Map(pulled.map((fields) => [this.#message(fields), fields]));
+    const isHeld = (fields: PulledMessage) =>
+      this.#settled.get(fields)?.method !== 'Nack' && !this.#wasTakenBack(fields);
+    function* held() {
+      for (const [message, fields] of fieldsOf) if (isHeld(fields)) yield message;
+    }
+    function find(message: Message): PulledMessage {
+      const fields = fieldsOf.get(message);
+      if (!fields) throw new TypeError('a message belongs to another batch; acknowledge it with that one');
+      return fields;
+    }
+    return {
+      messages: [...fieldsOf.keys()],
+      [Symbol.iterator]: held,
+      ack: async (messages = held(), options = {}) => this.#settle(Array.from(messages, find), 'Ack', {}, options),
+    };
   }
 
   #message(fields: PulledMessage): Message {
@@ -125,25 +166,38 @@ class Lease {
           throw new TypeError(`the message ${id} is not a decision; subscribe to app.decisions`);
         return readDecision(parse(data.toString()));
       },
-      ack: (options = {}) => this.#settle(fields, 'Ack', {}, options),
+      ack: (options = {}) => this.#settle([fields], 'Ack', {}, options),
       nack: async (reason = '', { delayMs, deadLetter, ...options } = {}) => {
         const delay = delayMs === undefined ? undefined : formatDuration(delayMs);
-        await this.#settle(fields, 'Nack', { reason, delay, deadLetter }, options);
+        await this.#settle([fields], 'Nack', { reason, delay, deadLetter }, options);
       },
     };
   }
 
-  /** Nacks a message that was not settled, and returns the method that settled it. */
-  async #finish(message: PulledMessage, reason: string, options: CallOptions): Promise<string> {
-    const settled = this.#settled.get(message);
-    if (!settled) await this.#settle(message, 'Nack', { reason }, options);
-    else await settled.held.catch(() => (this.#lost = true)); // the caller got the error; the message must return
-    return settled?.method ?? 'Nack';
+  /** Returns the unsettled messages. If there are several, the server finds the poison one as after a crash. */
+  async #finish(messages: PulledMessage[], reason: string, options: CallOptions): Promise<void> {
+    for (const message of messages) {
+      // The caller got the error; the message must return.
+      await this.#settled.get(message)?.held.catch(() => (this.#lost = true));
+    }
+    const unsettled = messages.filter((message) => !this.#settled.has(message) && !this.#wasTakenBack(message));
+    if (unsettled.length <= 1) {
+      await this.#settle(unsettled, 'Nack', { reason }, options);
+      return;
+    }
+    this.#ended.abort();
+    this.expiring = await this.#call('Extend', { leaseDuration: shortestLease }, options);
   }
 
-  #settle(message: PulledMessage, method: string, fields: object, options: CallOptions): Promise<boolean> {
-    const held = this.#call(method, { ackIds: [message.ackId ?? '0'], ...fields }, options);
-    if (!this.#settled.has(message)) this.#settled.set(message, { method, held });
+  #settle(messages: PulledMessage[], method: string, fields: object, options: CallOptions): Promise<boolean> {
+    if (messages.length === 0) return Promise.resolve(true);
+    const held = this.#call(method, { ackIds: messages.map(({ ackId = '0' }) => ackId), ...fields }, options);
+    for (const message of messages) {
+      if (this.#settled.has(message)) continue;
+      this.#settled.set(message, { method, held });
+      const takesBack = method === 'Nack' && this.pulled.ordered && message.key && !this.#wasTakenBack(message);
+      if (takesBack) this.#firstNacked.set(keyOf(message), ackIdOf(message));
+    }
     return held;
   }
 
@@ -171,15 +225,27 @@ class Lease {
 
 /** @internal */
 export async function* consume(transport: Transport, subscription: string, options: ConsumeOptions) {
+  for await (const batch of consumeBatches(transport, subscription, options, 1)) yield batch.messages[0]!;
+}
+
+/** @internal */
+export async function* consumeBatches(
+  transport: Transport,
+  subscription: string,
+  options: ConsumeOptions,
+  size: number,
+) {
   const { maxMessages, idleTimeoutMs = Infinity, signal } = options;
   const consumer = { subscription, consumer: randomUUID() };
   const release = request('Release', consumer);
   let holding = false; // whether a lost response or an abandoned batch may have left messages leased
+  let lease: Lease | undefined;
   let idleAt = performance.now() + idleTimeoutMs;
 
   async function pull(send: Send): Promise<PullResponse> {
     if (holding) await send(release);
     holding = true;
+    lease = undefined;
     const wait = formatDuration(Math.max(0, Math.min(pullWaitMs, idleAt - performance.now())));
     return send(request('Pull', { ...consumer, maxMessages, wait, json: true }));
   }
@@ -188,7 +254,8 @@ export async function* consume(transport: Transport, subscription: string, optio
     while (!signal?.aborted) {
       const pulled = await transport.start({ signal }).retry(pull, { waitMs: pullWaitMs, hedge: false });
       if (pulled.messages?.length) {
-        holding = yield* new Lease(transport, subscription, pulled).deliver(signal);
+        lease = new Lease(transport, subscription, pulled);
+        holding = yield* lease.deliver(size, signal);
         idleAt = performance.now() + idleTimeoutMs;
         continue;
       }
@@ -198,6 +265,7 @@ export async function* consume(transport: Transport, subscription: string, optio
   } catch (error) {
     if (!signal?.aborted) throw error;
   } finally {
-    await transport.start(whileClosing).send(release, { hedge: false }).catch(ignore); // otherwise the leases expire
+    // If this fails, the leases expire.
+    if (!lease?.expiring) await transport.start(whileClosing).send(release, { hedge: false }).catch(ignore);
   }
 }

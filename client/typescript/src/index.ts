@@ -16,7 +16,7 @@ export type {
   SendResult,
 } from './app.js';
 export { Client, type ClientOptions } from './client.js';
-export type { ConsumeOptions, Message, NackOptions } from './consumer.js';
+export type { Batch, ConsumeOptions, Message, NackOptions } from './consumer.js';
 export { credentialsFromEnv, type Credentials } from './credentials.js';
 export * from './errors.js';
 export type { Event, Result, TopicMessage } from './events.js';

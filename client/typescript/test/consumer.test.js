@@ -30,6 +30,61 @@ test('leaving the loop nacks the current message and releases the rest', async (
   assert.equal(calls(node), 'Pull Nack0 Release');
 });
 
+test('a batch is acknowledged in one call', async (t) => {
+  const node = await startNode(t, batch('abc'), {});
+  for await (const pulled of clientOf(node).consumeBatches('s', untilEmpty)) assert.equal(await pulled.ack(), true);
+  assert.equal(calls(node), 'Pull Ack0,1,2 Pull Release');
+});
+
+test('a batch omits what a nack has returned', async (t) => {
+  for (const ordered of [true, false]) {
+    const node = await startNode(t, { ...batch('ababa'), ordered }, {});
+    const handled = [];
+    for await (const pulled of clientOf(node).consumeBatches('s', untilEmpty)) {
+      for (const message of pulled) {
+        if (message.id === '2') await message.nack();
+        else handled.push(message.id);
+      }
+      await pulled.ack();
+    }
+    const want = ordered ? '0,1,3' : '0,1,3,4';
+    assert.deepEqual([handled.join(), calls(node)], [want, `Pull Nack2 Ack${want} Pull Release`]);
+  }
+});
+
+test('a batch repeats a failed ack, and does not acknowledge a message whose nack failed', async (t) => {
+  const denied = refusal('permission_denied', 'DENIED');
+  const node = await startNode(t, batch('ab'), denied, denied, {});
+  for await (const pulled of clientOf(node).consumeBatches('s', untilEmpty)) {
+    await assert.rejects(pulled.messages[0].nack());
+    await assert.rejects(pulled.ack());
+    assert.equal(await pulled.ack(), true);
+  }
+  assert.equal(calls(node), 'Pull Nack0 Ack1 Ack1 Release Pull Release');
+});
+
+test('the rest of a batch is nacked only if it is one message', async (t) => {
+  for (const [acked, want] of ['Pull Extend', 'Pull Ack0 Extend', 'Pull Ack0,1 Nack2 Release'].entries()) {
+    const node = await startNode(t, batch('abc'), {});
+    for await (const pulled of clientOf(node).consumeBatches('s')) {
+      assert.equal(await pulled.ack(pulled.messages.slice(0, acked)), true);
+      break;
+    }
+    assert.equal(calls(node), want);
+    if (acked < 2) assert.equal(node.calls.at(-1).body.leaseDuration, '0.1s');
+  }
+});
+
+test('a batch reports a lost lease and refuses other messages', async (t) => {
+  const node = await startNode(t, batch('ab'), refusal('failed_precondition', 'LEASE_EXPIRED'), {}, batch('a'), {});
+  const batches = clientOf(node).consumeBatches('s');
+  const { value: first } = await batches.next();
+  assert.equal(await first.ack(), false);
+  await assert.rejects((await batches.next()).value.ack(first.messages), /another batch/);
+  await batches.return();
+  assert.equal(calls(node), 'Pull Ack0,1 Release Pull Nack0 Release');
+});
+
 test('a signal stops the loop', async (t) => {
   const node = await startNode(t, batch('ab'), {});
   const stop = new AbortController();

@@ -7,9 +7,10 @@ const client = new Client();
 
 async function consume(subscription, count) {
   const texts = [];
-  for await (const message of client.consume(subscription, { maxMessages: count })) {
-    await message.ack();
-    if (texts.push(Buffer.from(message.data).toString()) === count) return texts;
+  for await (const batch of client.consumeBatches(subscription, { maxMessages: count })) {
+    for (const message of batch) texts.push(message.text());
+    if (!(await batch.ack())) throw new Error('the lease was lost');
+    if (texts.length >= count) return texts;
   }
 }
 

@@ -11,10 +11,11 @@ client = granary.Client()
 
 def consume(subscription, count):
     texts = []
-    for message in client.consume(subscription, max_messages=count):
-        message.ack()
-        texts.append(message.data)
-        if len(texts) == count:
+    for batch in client.consume_batches(subscription, max_messages=count):
+        texts += [message.data for message in batch]
+        if not batch.ack():
+            raise RuntimeError("the lease was lost")
+        if len(texts) >= count:
             return texts
 
 
