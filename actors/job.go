@@ -101,11 +101,13 @@ type Extent struct {
 	// Applied is the end of the committed journal, which any goroutine may read from Store.
 	Applied persistence.Place
 	Store   *persistence.Store
+	// LogRevision is [persistence.Index.LogRevision].
+	LogRevision uint64
 }
 
 // Extent returns what the shard holds. It fails while a split is being committed.
 func (s *Shard) Extent() (Extent, error) {
-	e := Extent{Applied: s.index.Place(), Store: s.index.Store()}
+	e := Extent{Applied: s.index.Place(), Store: s.index.Store(), LogRevision: s.index.LogRevision()}
 	if e.FirstHash, e.LastHash = s.index.Splits.Range(); s.gives != nil {
 		return e, failf(Moved, "the shard is being split")
 	}

@@ -200,3 +200,24 @@ func TestOutdatedRedactionIsRefused(t *testing.T) {
 		})
 	}
 }
+
+// Scans cache what they derive from the log under its revision.
+func TestLogRevisionChangesWithARedactionOrARestart(t *testing.T) {
+	r := newTieredRig(t)
+	revision := func() uint64 {
+		extent, err := r.shard.Extent()
+		r.must(err)
+		return extent.LogRevision
+	}
+	first := revision()
+	r.tell(actors.Folded, "a", "add 777")
+	if revision() != first {
+		t.Error("a turn has changed the revision")
+	}
+	r.step(r.redacting(r.redaction("add 777", "add 000"), nil))
+	redacted := revision()
+	r.restart(cart(1))
+	if restarted := revision(); redacted == first || restarted == redacted || restarted == first {
+		t.Errorf("the revisions are %d, then %d after a redaction and %d after a restart", first, redacted, restarted)
+	}
+}

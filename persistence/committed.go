@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
 	"go.etcd.io/raft/v3/raftpb"
@@ -62,6 +63,17 @@ func (s *Store) ReadCommitted(ctx context.Context, shard uint64, after Place, up
 
 // Store returns the store of the index, whose committed entries other goroutines may read.
 func (x *Index) Store() *Store { return x.store }
+
+var logRevisions atomic.Uint64
+
+// LogRevision is a key for caches of what is derived from the committed entries above the floor. While it stays the
+// same, their records can only be hidden, and not replaced. No other index of this process has the same one.
+func (x *Index) LogRevision() uint64 {
+	if x.logRevision == 0 {
+		x.logRevision = logRevisions.Add(1)
+	}
+	return x.logRevision
+}
 
 func (s *Store) readCommitted(ctx context.Context, shard uint64, after Place, upto uint64, maxBytes int, filter Filter,
 ) (entries []*entry.Reader, behind Place, err error) {

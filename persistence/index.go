@@ -70,6 +70,8 @@ type Index struct {
 	oldestBucket int64
 	oldestLong   uint64
 
+	logRevision uint64 // 0 until a reader asks for it
+
 	// The current entry, and what is left to do at its end.
 	reader          entry.Reader
 	record          entry.Record
@@ -83,7 +85,7 @@ func newIndex(s *Store, shard uint64, at applied) *Index {
 	c, splits, entries, heads := &x.core, &x.Splits, &x.Entries, &x.Heads
 	x.Entries = Entries{core: c, splits: splits, erasures: &x.Erasures,
 		opened: opened{shard: shard, room: s.opened}}
-	x.Heads = Heads{core: c, splits: splits, changed: map[string]*headSlot{}}
+	x.Heads = Heads{core: c, splits: splits, changed: map[string]*headSlot{}, listed: map[string]*changedNames{}}
 	x.Snapshots = Snapshots{core: c, heads: heads, added: map[string][]SnapshotPointer{}, spilled: map[string][]Pair{}}
 	x.IDs = IDs{core: c, added: map[uint64]Known{}, forgotten: map[uint64]bool{}, filters: map[uint64]*filter{}}
 	x.Replies = Replies{core: c, added: map[string]replyAt{}}
@@ -270,6 +272,7 @@ func (x *Index) apply(h *entry.Header, r *entry.Record) error {
 		}
 		return nil
 	case entry.Redaction:
+		x.logRevision = 0
 		return x.redact(h.Index, r)
 	case entry.CompactionMark:
 		return nil

@@ -66,21 +66,29 @@ func (j *JournalPage) Read(
 ) error {
 	for j.hasRoom() && !full() {
 		j.reads++
-		entries, end, err := j.Store.ReadCommitted(ctx, j.Shard, j.At, j.End, readBytes, filter)
-		if err != nil {
+		err := j.readUpTo(ctx, j.End, filter, add)
+		if err != nil || pace.Contended(ctx) {
 			return err
 		}
-		for _, e := range entries {
-			if err := add(e); err != nil {
-				return &persistence.EntryError{Shard: j.Shard, Index: e.Header.Index, Err: err}
-			}
-			j.Bytes += e.Size()
-		}
-		j.At = end
-		if pace.Contended(ctx) {
-			break
-		}
 	}
+	return nil
+}
+
+// readUpTo makes one read, which may end before the index.
+func (j *JournalPage) readUpTo(ctx context.Context, last uint64, filter persistence.Filter,
+	add func(*entry.Reader) error,
+) error {
+	entries, end, err := j.Store.ReadCommitted(ctx, j.Shard, j.At, last, readBytes, filter)
+	if err != nil {
+		return err
+	}
+	for _, e := range entries {
+		if err := add(e); err != nil {
+			return &persistence.EntryError{Shard: j.Shard, Index: e.Header.Index, Err: err}
+		}
+		j.Bytes += e.Size()
+	}
+	j.At = end
 	return nil
 }
 
@@ -101,6 +109,8 @@ type page struct {
 	read   int // bytes of journal that the budget has not been charged for
 	rows   *entry.Builder
 	done   bool
+	// revision is that of the log when the page began.
+	revision uint64
 
 	// grouper is nil unless the page applies the grouping. groups is its result.
 	grouping *scanv1.Grouping
@@ -142,6 +152,7 @@ func (p *page) step(s *actors.Shard) (*scanv1.Page, *actors.Background, error) {
 			return nil, nil, actors.Fail(actors.OutOfRange, "the journal was rolled back during the scan")
 		}
 		shard := s.JournalEnd().Shard
+		p.revision = extent.LogRevision
 		read := func(ctx context.Context) error { return p.readJournal(ctx, extent.Store, shard) }
 		return nil, &actors.Background{Run: read, Unpaced: p.unpaced}, nil
 	case p.read > readBytes:
@@ -201,7 +212,7 @@ func (p *page) readJournal(ctx context.Context, store *persistence.Store, shard 
 	j := JournalPage{Store: store, Shard: shard, End: c.End,
 		At: persistence.Place{Lineage: shard, Index: c.Index, Data: c.Data}}
 	p.grouper, p.sieve = group.New(p.grouping), group.NewSieve(p.Sieve)
-	err := p.readRows(ctx, &j)
+	err := p.readHistory(ctx, &j)
 	recordsRead.Add(p.decoded)
 	if _, expired := errors.AsType[*persistence.ExpiredError](err); expired {
 		return actors.Fail(actors.Expired, "some history of %s has expired", p.Name)
