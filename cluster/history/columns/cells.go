@@ -27,11 +27,14 @@ func (c *cells) cell(i int) []byte {
 }
 
 // at returns the cell of a row.
-func (c *cells) at(row int) []byte {
+func (c *cells) at(row int) []byte { return c.cell(c.numberAt(row)) }
+
+// numberAt returns the number of a row's cell.
+func (c *cells) numberAt(row int) int {
 	if c.choices != nil {
-		return c.cell(int(c.choices[row]))
+		return int(c.choices[row])
 	}
-	return c.cell(row)
+	return row
 }
 
 // pad gives the rows before one an empty cell, unless they have one.

@@ -15,9 +15,13 @@ type Column struct {
 // Cell returns the cell of the table's current row.
 func (c Column) Cell(t *Table) []byte { return c.cells.at(t.row) }
 
-// Dictionary yields each distinct cell with its number, or nothing if the column has no dictionary.
-func (c Column) Dictionary() iter.Seq2[int, []byte] {
+// Dictionary yields each distinct cell with its number. It yields nothing if the column has no dictionary, or if the
+// table has fewer rows left, which are then cheaper to read one by one.
+func (c Column) Dictionary(t *Table) iter.Seq2[int, []byte] {
 	return func(yield func(int, []byte) bool) {
+		if len(c.cells.ends) > t.left {
+			return
+		}
 		for i := 0; c.cells.choices != nil && i < len(c.cells.ends); i++ {
 			if !yield(i, c.cells.cell(i)) {
 				return

@@ -32,6 +32,8 @@ type Table struct {
 	// row is the current one, and matches is nil until rows are dropped.
 	row, rows int
 	matches   []bool
+	// left counts the rows that are not dropped.
+	left int
 
 	reader    *Reader
 	info      *scanv1.CopyTable
@@ -65,7 +67,7 @@ func (r *Reader) table(ctx context.Context, info *scanv1.CopyTable, s *Selection
 		return nil, ErrCorrupt
 	}
 	t := &Table{row: -1, rows: int(described.Rows), message: app.EventType, withJSON: s.wantsField(wire.EventJSON),
-		reader: r, info: info, described: described}
+		left: int(described.Rows), reader: r, info: info, described: described}
 	if info.Rechecks {
 		t.message, t.withJSON = app.RecheckType, false
 	} else if s.wantsField(wire.EventType) {
@@ -132,8 +134,18 @@ func (t *Table) Keep(wanted func() bool) {
 	for ; !t.Done(); t.Next() {
 		matches[t.row] = wanted()
 	}
-	t.row, t.matches = -1, matches
+	t.row = -1
+	t.keepOnly(matches)
 	t.Next()
+}
+
+func (t *Table) keepOnly(matches []bool) {
+	t.matches, t.left = matches, 0
+	for _, kept := range matches {
+		if kept {
+			t.left++
+		}
+	}
 }
 
 // filter applies an equality, and reports whether any row remains.
@@ -159,14 +171,17 @@ func (t *Table) filter(ctx context.Context, r *Reader, all []*scanv1.CopyColumn,
 		if err != nil {
 			return false, err
 		}
+		found := make([]bool, len(column.cells.ends)) // by cell, so that a dictionary's are tested once
+		for i := range found {
+			cell := column.cells.cell(i)
+			found[i] = inside && len(cell) > 0 || mayEqual(cell, e)
+		}
 		for row := range matches {
-			cell := column.cells.at(row)
-			found := inside && len(cell) > 0 || mayEqual(cell, e)
-			matches[row] = matches[row] || found && (t.matches == nil || t.matches[row])
+			matches[row] = matches[row] || found[column.cells.numberAt(row)] && (t.matches == nil || t.matches[row])
 		}
 	}
-	t.matches = matches
-	return slices.Contains(matches, true), nil
+	t.keepOnly(matches)
+	return t.left > 0, nil
 }
 
 // selectColumns leaves the cells to [Table.load].

@@ -99,7 +99,7 @@ func (c *condition) narrow(ctx context.Context, t *columns.Table) error {
 	}
 	var holds []bool
 	if len(in.columns) == 1 {
-		for _, cell := range in.columns[0].Dictionary() {
+		for _, cell := range in.columns[0].Dictionary(t) {
 			v := in.decode(cell)
 			holds = append(holds, c.holds(v, !in.isUnusual(v)))
 		}

@@ -61,7 +61,7 @@ func (t *term) bind(table *columns.Table) bool {
 	}
 	switch {
 	case len(t.input.columns) == 1:
-		for _, cell := range t.input.columns[0].Dictionary() {
+		for _, cell := range t.input.columns[0].Dictionary(table) {
 			t.addClass(cell)
 		}
 	case t.input.isAbsent():
