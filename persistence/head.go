@@ -39,6 +39,8 @@ type Heads struct {
 	filter       headFilter
 	hasSnapshots bool        // the store's format is known to allow head snapshots
 	slots        []*headSlot // of changed, and an empty one for each that was dropped
+
+	listed map[string]*changedNames // by kind
 }
 
 // headSlot is the head of a grain that changed since the last checkpoint.
@@ -99,6 +101,7 @@ func (x *Heads) drop(grain string) {
 // write adds the changed heads that PutState has not written to a checkpoint.
 func (x *Heads) write(b *pebble.Batch) {
 	// Neighbours are cheaper to insert into the memtable.
+	clear(x.listed) // it refers to the order of the slots
 	slices.SortFunc(x.slots, func(a, b *headSlot) int { return strings.Compare(a.grain, b.grain) })
 	k, v := x.keyBuf, x.valueBuf
 	for _, slot := range x.slots {
@@ -122,6 +125,7 @@ func (x *Heads) reset() {
 		headSlots.Put(slot)
 	}
 	clear(x.changed)
+	clear(x.listed)
 	clear(x.slots)
 	x.slots = x.slots[:0]
 }
@@ -344,12 +348,7 @@ func (x *Heads) List(tenant, kind, prefix, after string, limit int) ([]Listed, e
 	if err := damage(it.Error()); err != nil {
 		return nil, err
 	}
-	start, end := lower[9:], upper[9:]
-	for grain, h := range x.changed {
-		if g := []byte(grain); h.Seq > 0 && bytes.Compare(g, start) >= 0 && bytes.Compare(g, end) < 0 && x.splits.Owns(g) {
-			out = append(out, Listed{grain[len(base):], h.Head})
-		}
-	}
+	out = x.appendChanged(out, string(base), string(lower[9:]), string(upper[9:]), limit)
 	sort.Slice(out, func(i, j int) bool { return out[i].Key < out[j].Key })
 	return slices.Clip(out[:min(limit, len(out))]), nil
 }
