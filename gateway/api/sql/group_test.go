@@ -20,6 +20,7 @@ import (
 	"github.com/granary-dev/granary/cluster/history/scan"
 	"github.com/granary-dev/granary/cluster/routing/shardcall"
 	"github.com/granary-dev/granary/node"
+	"github.com/granary-dev/granary/persistence/archive"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 	"github.com/granary-dev/granary/query/sql"
@@ -79,9 +80,14 @@ func startGrouped(t *testing.T) *groupFixture {
 	return startGroupedAlone(t)
 }
 
-func startGroupedAlone(t *testing.T) *groupFixture {
+func startGroupedAlone(t *testing.T) *groupFixture { return startGroupedOn(t, nil) }
+
+// startGroupedOn takes a shared archive, or nil.
+func startGroupedOn(t *testing.T, shared archive.Store) *groupFixture {
 	kinds := testapp.Catalog()
-	server := testnode.Serve(t, node.ProcessOptions{Options: node.Options{Catalog: kinds, Shards: groupedShards}})
+	o := node.Options{Catalog: kinds, Shards: groupedShards}
+	o.Archive.Shared = shared
+	server := testnode.Serve(t, node.ProcessOptions{Options: o})
 	router := server.Node().Router()
 	f := &groupFixture{fixture: &fixture{Client: testapp.New(t, server.Conn), server: server},
 		cluster:  &scan.Cluster{Catalog: kinds, Router: router, Now: time.Now},

@@ -1,12 +1,21 @@
 package sql_test
 
 import (
+	"bytes"
+	"context"
 	"fmt"
+	"io"
 	"strings"
+	"sync/atomic"
 	"testing"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/granary-dev/granary/cluster/history/columns"
+	"github.com/granary-dev/granary/cluster/history/group"
 	"github.com/granary-dev/granary/cluster/history/scan"
+	"github.com/granary-dev/granary/persistence/archive"
+	"github.com/granary-dev/granary/persistence/archive/layout"
 	"github.com/granary-dev/granary/query/sql"
 	"github.com/granary-dev/granary/test/testkit/testapp"
 )
@@ -43,6 +52,85 @@ func TestGatewayReceivesOnlyWantedRows(t *testing.T) {
 	// A retracted payment displaces no other.
 	f.retractPayments("299", "298", "297", "296", "295", "294", "293", "292")
 	f.expect("SELECT id FROM pay_payment ORDER BY cents DESC LIMIT 1", "291")
+}
+
+// The leaders drop what follows the first row, so that row must stay if it is retracted once the statement has begun.
+func TestFirstRowIsRetractedDuringTheScan(t *testing.T) {
+	f := startGrouped(t)
+	for id := 1; id <= 5; id++ {
+		f.Send("payment", fmt.Sprintf(`{"id":%d,"card":"c","cents":%d}`, id, 10-id))
+	}
+	expectFirst := func(want string, beforeScan func(*scan.Request)) {
+		t.Helper()
+		s := f.prepare("SELECT id FROM pay_payment ORDER BY cents DESC LIMIT 1")
+		defer s.Close()
+		f.beforeScan = beforeScan
+		rows, err := f.run(s, nil)
+		if err != nil || len(rows) != 1 || line(rows[0]) != want {
+			t.Errorf("got %v, %v, want the payment %s", rows, err, want)
+		}
+	}
+	expectFirst("1", func(*scan.Request) { f.retractPayments("1") })
+	expectFirst("2", func(*scan.Request) { f.retractPayments("2") })
+
+	// The gateway notices such a retraction only by a false positive of its own filter. It then suspects a record that
+	// it has not named to the leaders.
+	nameOthers := func(r *scan.Request) { r.Sieve.Top.Grouping.SeparateRecords = group.Filter([]uint64{1}) }
+	expectFirst("1", nameOthers)
+	testapp.Compact(t, f.server.Conn)
+	expectFirst("1", nameOthers)
+	expectFirst("3", nil)
+}
+
+// flippingStore inverts one byte of each columnar copy that is read, unless its offset is 0.
+type flippingStore struct {
+	archive.Store
+	offset atomic.Int64
+}
+
+func (s *flippingStore) Get(ctx context.Context, name string, offset, length int64) (io.ReadCloser, error) {
+	body, err := s.Store.Get(ctx, name, offset, length)
+	if _, isCopy := layout.SegmentOf(name); !isCopy || err != nil {
+		return body, err
+	}
+	defer body.Close()
+	data, err := io.ReadAll(body)
+	if at := int(s.offset.Load()); at > 0 && at < len(data) {
+		data[at] ^= 0xff
+	}
+	return io.NopCloser(bytes.NewReader(data)), err
+}
+
+// A copy may prove corrupt after the leader has ranked its rows. They must not count twice when it reads the segment.
+func TestFirstRowsOfACorruptCopy(t *testing.T) {
+	t.Parallel()
+	store := &flippingStore{Store: archive.NewDir(vfs.NewMem(), "archive")}
+	f := startGroupedOn(t, store)
+	for id := 1; id <= 3; id++ {
+		f.Send("payment", fmt.Sprintf(`{"id":%d,"card":"c","shop":"s%[1]d","cents":%d}`, id, 10-id))
+	}
+	testapp.Compact(t, f.server.Conn)
+	objects, err := store.List(t.Context(), "")
+	f.must(objects, err)
+	var size int64
+	for _, o := range objects {
+		if _, isCopy := layout.SegmentOf(o.Name); isCopy {
+			size = max(size, o.Size)
+		}
+	}
+	if size == 0 {
+		t.Fatal("there is no copy")
+	}
+	s := f.prepare("SELECT shop FROM pay_payment ORDER BY cents DESC LIMIT 2")
+	defer s.Close()
+	const step = 8 // less than any section
+	for offset := size - 1; offset > 0; offset -= step {
+		store.offset.Store(offset)
+		rows, err := f.run(s, nil)
+		if err != nil || len(rows) != 2 || line(rows[0]) != "s1" || line(rows[1]) != "s2" {
+			t.Fatalf("with byte %d of %d corrupt: got %v, %v", offset, size, rows, err)
+		}
+	}
 }
 
 // It is not parallel, because the counters are those of the process.
