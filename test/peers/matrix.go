@@ -186,6 +186,9 @@ func (op operation) measure(ctx context.Context, b *bench, c caller) (cost, erro
 	if err == nil && op.after != nil && c.name != reference {
 		err = op.after(b, ctx)
 	}
+	if err == nil && c.name != reference {
+		err = b.checkEffects(ctx, calls)
+	}
 	if op.count != nil {
 		n *= op.count(b.size)
 	}
@@ -220,6 +223,31 @@ func (h *host) settledCPU(ctx context.Context) (float64, error) {
 		before, err = now, cmp.Or(err, ctx.Err())
 	}
 	return 0, err
+}
+
+// checkEffects checks a sample of the calls, because some reads scan all that is stored.
+func (b *bench) checkEffects(ctx context.Context, calls []call) error {
+	const samples = 4
+	for i := len(calls) - 1; i >= 0; i -= 1 + len(calls)/samples {
+		for read := calls[i].effect; read != nil; read = read.effect {
+			err := b.awaitReply(ctx, *read)
+			if err != nil {
+				return fmt.Errorf("call %d has had no effect: %w", i, err)
+			}
+		}
+	}
+	return nil
+}
+
+// awaitReply repeats a read until its reply matches.
+func (b *bench) awaitReply(ctx context.Context, read call) error {
+	return b.node.host.await(ctx, func(ctx context.Context) error {
+		reply, err := read.rpc(ctx, b.node.conns[0])
+		if err != nil {
+			return err
+		}
+		return checkReplies([]call{read}, []any{reply})
+	})
 }
 
 func checkReplies(calls []call, replies []any) error {

@@ -15,6 +15,7 @@ import (
 	"github.com/granary-dev/granary/client"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	messagingv1 "github.com/granary-dev/granary/proto/granary/messaging/v1"
+	reviewv1 "github.com/granary-dev/granary/proto/granary/review/v1"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -32,6 +33,8 @@ type call struct {
 	postgres func(context.Context, *smallPostgres) (any, error)
 	// want is a regular expression that the text of the reply must match.
 	want string
+	// effect may be nil. It is a read, whose reply matches once the call has had its effect.
+	effect *call
 }
 
 type rpc func(context.Context, grpc.ClientConnInterface) (any, error)
@@ -60,6 +63,12 @@ func (c call) expect(pattern any) call {
 	return c
 }
 
+// causes adds the read that shows the call's effect.
+func (c call) causes(read call) call {
+	c.effect = &read
+	return c
+}
+
 // inPostgres adds a statement that does the same job.
 func (c call) inPostgres(statement string, args ...any) call {
 	c.postgres = func(ctx context.Context, s *smallPostgres) (any, error) {
@@ -83,10 +92,25 @@ func sendCall(app, event string, events ...string) call {
 	return c
 }
 
-func labelCall(app, label, id string) call {
+func labelCall(app, event, label, id string) call {
 	c := sendCall(app, label+"_label", fmt.Sprintf(`{"id":%q,"value":true}`, id))
 	c.script, c.args = []any{"label", app, label, id}, []string{"app", "label", app, label, id}
-	return c
+	return c.causes(labelled(&appv1.ExplainDecisionRequest{App: app, Event: event, Id: id}, label))
+}
+
+// labelled expects a true label of a decision.
+func labelled(decision *appv1.ExplainDecisionRequest, label string) call {
+	return call{rpc: unary[appv1.ExplainDecisionResponse](appv1.AppService_ExplainDecision_FullMethodName, decision)}.
+		expect(`"name":\s*"` + label + `",\s*"value":\s*true`)
+}
+
+// markCall marks the case of a decision as fraud.
+func markCall(decision *appv1.ExplainDecisionRequest) call {
+	marked := call{rpc: unary[reviewv1.GetCaseResponse](reviewv1.ReviewService_GetCase_FullMethodName,
+		&reviewv1.GetCaseRequest{Decision: decision})}.expect("STATE_FRAUD")
+	return call{rpc: unary[reviewv1.MarkCaseResponse](reviewv1.ReviewService_MarkCase_FullMethodName,
+		&reviewv1.MarkCaseRequest{Decision: decision, State: reviewv1.State_STATE_FRAUD})}.
+		causes(marked.causes(labelled(decision, "fraud")))
 }
 
 func featuresCall(app, entity, key string) call {
@@ -191,7 +215,8 @@ func publishCall(topic string, texts []string) call {
 		return nil, client.NewTopicProducer(conn, topic, client.TopicProducerOptions{}).Publish(ctx, request.Messages...)
 	}
 	c.script = []any{"publish", topic, texts}
-	return c
+	stored := fmt.Sprintf("SELECT 'stored ' || count(*) FROM %s WHERE key IN ('%s')", topic, strings.Join(texts, "','"))
+	return c.causes(sqlCall(stored).expect(fmt.Sprintf(`stored %d\b`, len(texts))))
 }
 
 // consumeCall receives and acknowledges n messages.

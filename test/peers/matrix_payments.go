@@ -61,7 +61,7 @@ var paymentOperations = []operation{
 	{name: "erase", calls: 1, next: (*bench).eraseCard},
 	{name: "label", calls: 100, next: func(b *bench) call {
 		id := b.payment().id
-		return labelCall("small", "fraud", id).inPostgres("UPDATE payments SET rule = 'fraud' WHERE id = $1", id)
+		return labelCall("small", "payment", "fraud", id).inPostgres("UPDATE payments SET rule = 'fraud' WHERE id = $1", id)
 	}},
 	{name: "decide", calls: 100, next: func(b *bench) call { return b.decide(1) }},
 	{name: "decide-batch", unit: "event", count: fixed(appBatch), calls: 10,

@@ -67,9 +67,7 @@ var scenarios = []scenario{
 			}.expect("(?s)(listed.*){20}")
 		}},
 		{name: "mark-case", calls: 100, next: func(b *bench) call {
-			decision := &appv1.ExplainDecisionRequest{App: "site", Event: "signup", Id: b.key("s", b.size/10)}
-			return call{rpc: unary[reviewv1.MarkCaseResponse](reviewv1.ReviewService_MarkCase_FullMethodName,
-				&reviewv1.MarkCaseRequest{Decision: decision, State: reviewv1.State_STATE_FRAUD})}
+			return markCall(&appv1.ExplainDecisionRequest{App: "site", Event: "signup", Id: b.key("s", b.size/10)})
 		}},
 		{name: "list-decide", calls: 100, next: func(b *bench) call {
 			b.serial++
@@ -97,9 +95,7 @@ var scenarios = []scenario{
 				return fmt.Sprintf("t%d,%s,%s,%d.50,%s", i, b.key("a", b.size/50), b.key("m", shops), b.random.IntN(100),
 					b.pastTime(i))
 			}),
-		{name: "user-rate", calls: 100, next: func(b *bench) call {
-			return askCall(b.key("user/u", b.size/100), &userv1.Rated{Product: b.popular("film", b.size/100), HalfStars: 9}, nil)
-		}},
+		{name: "user-rate", calls: 100, next: (*bench).rate},
 		{name: "user-recommend", calls: 100, next: func(b *bench) call {
 			return queryCall(b.key("user/u", b.size/100), &userv1.Recommend{IncludeSeen: true}, &userv1.Recommendations{}).
 				expect(`film\d`)
@@ -136,6 +132,14 @@ var scenarios = []scenario{
 			return consumeCall("billing", topicBatch).expect(fmt.Sprintf("(?s)((message|bWVzc2Fn).*){%d}", topicBatch)) // base64
 		}},
 	}},
+}
+
+// rate gives a rating that no imported row has.
+func (b *bench) rate() call {
+	user, film := b.key("u", b.size/100), b.popular("film", b.size/100)
+	applied := fmt.Sprintf("SELECT DISTINCT product FROM user_rated WHERE key = '%s' AND half_stars = 9", user)
+	return askCall("user/"+user, &userv1.Rated{Product: film, HalfStars: 9}, nil).
+		causes(sqlCall(applied).expect(film + `\b`))
 }
 
 const topicBatch = 50
@@ -181,13 +185,7 @@ func (b *bench) fireTimers() call {
 		if err != nil {
 			return nil, err
 		}
-		return nil, b.node.host.await(ctx, func(ctx context.Context) error {
-			reply, err := read.rpc(ctx, conn)
-			if err != nil {
-				return err
-			}
-			return checkReplies([]call{read}, []any{reply})
-		})
+		return nil, b.awaitReply(ctx, read)
 	}}
 }
 
