@@ -33,8 +33,9 @@ func (c *grainCache) stored(name grains.Ref) (persistence.Head, persistence.Stat
 		return persistence.Head{Seq: state.Seq, Last: state.Snapshot.Index, Time: state.Snapshot.Time}, state, nil
 	}
 	c.nameBuf = persistence.AppendGrain(c.nameBuf[:0], "", name.Kind, name.Key)
+	before := c.index.Heads.Lookups
 	head, state, err := c.index.Heads.Load(c.nameBuf)
-	c.Stats.HeadLookups = c.index.Heads.Lookups
+	c.Stats.HeadLookups += c.index.Heads.Lookups - before
 	return head, state, err
 }
 

@@ -53,11 +53,11 @@ func (s *Shard) begin(fx *Effects) error {
 		return err
 	}
 	s.leading, s.ledTerm = true, s.term
+	s.cache.keepColdStates() // before any handler runs, because a hung one ends the leadership
 	s.time = s.index.LastTime()
 	s.proposals.begin()
 	fx.Leading = true
 	s.audit.checkHandlers()
-	s.cache.keepColdStates()
 	s.cache.loadSuspects()
 	if _, split, made := s.index.Splits.Parent(); made && s.index.Outbox.Delivered() <= split {
 		s.outbox.held = split
