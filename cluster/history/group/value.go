@@ -10,7 +10,6 @@ import (
 
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/grains/app/wire"
-	"github.com/granary-dev/granary/internal/pbwire"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	scanv1 "github.com/granary-dev/granary/proto/granary/scan/v1"
 )
@@ -45,7 +44,7 @@ func (in *input) decode(cell []byte) value {
 		return valueOf(journaled)
 	case scanv1.Source_SOURCE_DECISION:
 		if appv1.Type(in.Type) == appv1.Type_TYPE_STRING {
-			return optionalText(pbwire.Bytes(cell, protowire.Number(in.Number)))
+			return optionalText(wire.TextOf(cell, protowire.Number(in.Number)))
 		}
 		return in.decodeScore(cell)
 	}

@@ -47,9 +47,10 @@ func lookupsOf(ctx context.Context, store *persistence.Store, sealed *persistenc
 
 func readLookup(ctx context.Context, sealed *persistence.Sealed, paths []*scanv1.Path) (*columns.Lookup, error) {
 	r, err := columns.Open(ctx, sealed.Objects, segment.Info(sealed.Segment))
-	defer r.Close()
 	if err != nil {
+		r.Close() // Open always returns a reader
 		return nil, err
 	}
+	defer r.Close()
 	return r.Lookup(ctx, paths)
 }

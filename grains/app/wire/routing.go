@@ -54,6 +54,9 @@ func RowLabelNames(routing []byte) iter.Seq[[]byte] {
 // IDOf returns the id in an encoded decision.
 func IDOf(decision []byte) []byte { return pbwire.Bytes(decision, DecisionID) }
 
+// TextOf returns a string field of an encoded decision, or nil.
+func TextOf(decision []byte, field protowire.Number) []byte { return pbwire.Bytes(decision, field) }
+
 // ScoreOf returns the score of a model in an encoded decision, and whether it has one.
 func ScoreOf(decision []byte, model string) (float64, bool) {
 	for number, field := range pbwire.Fields(decision) {
