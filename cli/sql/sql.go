@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/granary-dev/granary/cli"
+	"github.com/granary-dev/granary/internal/sqlvalue"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 )
 
@@ -169,7 +170,8 @@ func (c *sqlClient) stream(ctx context.Context, request *sqlv1.StreamQueryReques
 		return fail(err)
 	}
 	for started := false; ; started = true {
-		r, err := stream.Recv()
+		r := &sqlvalue.Response{}
+		err := stream.RecvMsg(r)
 		if started && errors.Is(err, io.EOF) {
 			return nil
 		}
@@ -182,7 +184,7 @@ func (c *sqlClient) stream(ctx context.Context, request *sqlv1.StreamQueryReques
 		for _, warning := range r.Warnings {
 			fmt.Fprintln(c.Err, "warning:", cli.Plain(warning))
 		}
-		if err := receive(r); err != nil {
+		if err := receive(&r.StreamQueryResponse); err != nil {
 			return err
 		}
 	}

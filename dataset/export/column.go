@@ -24,6 +24,8 @@ type encoding struct {
 
 func (e *encoding) is(node parquet.Node) bool { return e.node.Type().String() == node.Type().String() }
 
+func (e *encoding) checksContents() bool { return e != rounded && !slices.Contains(storageClasses, e) }
+
 // The timestamp encodings. micros is the exception to exactness: it drops the digits after the microsecond.
 var (
 	micros = &encoding{sqlv1.ColumnType_COLUMN_TYPE_TIMESTAMP, parquet.Timestamp(parquet.Microsecond), toMicros}
@@ -54,7 +56,9 @@ type column struct {
 	candidates []*encoding // those that hold every value so far, best first
 	truncated  int64       // values that micros has shortened
 	inexact    int64       // integers that no double equals
-	expression bool        // neither the table nor the user has set a type
+	// fitting has the kinds of value that all candidates hold, whatever their contents.
+	fitting    valueKind
+	expression bool // neither the table nor the user has set a type
 	hasValues  bool
 }
 
@@ -76,8 +80,32 @@ func encodingsOf(t sqlv1.ColumnType) []*encoding {
 
 func (c *column) encoding() *encoding { return c.candidates[0] }
 
+// valueKind is a set of groups of values. The storage classes treat all values of a group alike.
+type valueKind uint8
+
+const (
+	texts valueKind = 1 << iota
+	reals
+	exactIntegers // those that a double equals
+)
+
+func kindOf(v *sqlv1.Value) valueKind {
+	switch k := v.GetKind().(type) {
+	case *sqlv1.Value_Text:
+		return texts
+	case *sqlv1.Value_Real:
+		return reals
+	case *sqlv1.Value_Integer:
+		if isDouble(k.Integer) {
+			return exactIntegers
+		}
+	}
+	return 0
+}
+
 func (c *column) observe(v *sqlv1.Value) error {
-	if v.GetKind() == nil {
+	kind := kindOf(v)
+	if v.GetKind() == nil || c.fitting&kind != 0 {
 		return nil
 	}
 	c.hasValues = true
@@ -89,6 +117,9 @@ func (c *column) observe(v *sqlv1.Value) error {
 	if len(c.candidates) == 0 {
 		return fmt.Errorf("%s does not fit the column's type, %s; CAST the values to one type in the query",
 			describe(v), TypeName(before.logical))
+	}
+	if !slices.ContainsFunc(c.candidates, (*encoding).checksContents) {
+		c.fitting |= kind
 	}
 	if is[*sqlv1.Value_Integer](v) && !isDouble(v.GetInteger()) {
 		c.inexact++

@@ -201,8 +201,8 @@ func (w *dayWriter) add(ctx context.Context, record extsort.Record) error {
 	if w.only != nil && !w.only[name] {
 		return nil
 	}
-	var row sqlv1.Row
-	err := cmp.Or(ctx.Err(), row.UnmarshalVT(record))
+	row, err := sqlvalue.DecodeRow(record)
+	err = cmp.Or(ctx.Err(), err)
 	if err == nil && name != w.name {
 		err = w.finishDay(ctx)
 	}
@@ -212,7 +212,7 @@ func (w *dayWriter) add(ctx context.Context, record extsort.Record) error {
 	if w.open == nil {
 		w.open, w.name = newWriter(w.temp, w.columns), name
 	}
-	return w.open.add(&row)
+	return w.open.add(row)
 }
 
 func (w *dayWriter) finishDay(ctx context.Context) error {

@@ -29,6 +29,10 @@ const (
 	groupBytes = 32 << 20
 )
 
+// batchRows are passed to the Parquet library at once, because each call has a cost for every column.
+// A large row ends its batch, so that pages stay small.
+const batchRows, largeRowBytes = 64, 16 << 10
+
 const progressRows = 16 << 10
 
 // Spool collects the rows of one result.
@@ -139,10 +143,10 @@ func (s *Spool) each(ctx context.Context, progress func(rows int64), visit func(
 		if n%progressRows == 0 {
 			progress(n)
 		}
-		row := sqlv1.Row{Values: make([]*sqlv1.Value, 0, len(s.columns))}
-		err := cmp.Or(ctx.Err(), s.read(in, &row))
+		row, err := s.read(in)
+		err = cmp.Or(ctx.Err(), err)
 		if err == nil {
-			err = visit(&row)
+			err = visit(row)
 		}
 		if err != nil {
 			return err
@@ -151,25 +155,26 @@ func (s *Spool) each(ctx context.Context, progress func(rows int64), visit func(
 	return nil
 }
 
-// read uses the generated code, because reflection is slow for the oneof of each value.
-func (s *Spool) read(in *s2.Reader, row *sqlv1.Row) error {
+func (s *Spool) read(in *s2.Reader) (*sqlv1.Row, error) {
 	size, err := binary.ReadUvarint(in)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	s.encoded = slices.Grow(s.encoded[:0], int(size))[:size]
 	_, err = io.ReadFull(in, s.encoded)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	return row.UnmarshalVT(s.encoded)
+	return sqlvalue.DecodeRow(s.encoded)
 }
 
 // writer writes one Parquet file.
 type writer struct {
 	*parquet.Writer
-	columns  []*column
-	values   parquet.Row
+	columns []*column
+	// batch has the rows that the library has yet to get. They refer to the texts of the added rows.
+	batch    []parquet.Row
+	values   []parquet.Value
 	buffered int
 }
 
@@ -177,20 +182,42 @@ func newWriter(out io.Writer, columns []*column) *writer {
 	// More readers support version 1 pages and plain strings than the library's defaults.
 	w := parquet.NewWriter(out, schemaOf(columns), parquet.Compression(&parquet.Zstd), parquet.DataPageVersion(1),
 		parquet.MaxRowsPerRowGroup(groupRows), parquet.DefaultEncodingFor(parquet.ByteArray, &parquet.Plain))
-	return &writer{Writer: w, columns: columns, values: make(parquet.Row, len(columns))}
+	return &writer{Writer: w, columns: columns, values: make([]parquet.Value, batchRows*len(columns))}
 }
 
+// add keeps the row's values, which must not change afterwards.
 func (w *writer) add(row *sqlv1.Row) error {
+	values := w.values[len(w.batch)*len(w.columns):][:len(w.columns)]
 	for i, c := range w.columns {
-		w.values[i] = c.encode(row.Values[i], i)
+		values[i] = c.encode(row.Values[i], i)
 	}
-	_, err := w.WriteRows([]parquet.Row{w.values})
-	w.buffered += row.SizeVT()
+	w.batch = append(w.batch, values)
+	size := row.SizeVT()
+	w.buffered += size
+	if len(w.batch) < batchRows && size < largeRowBytes && w.buffered < groupBytes {
+		return nil
+	}
+	err := w.writeBatch()
 	if err != nil || w.buffered < groupBytes {
 		return err
 	}
 	w.buffered = 0
 	return w.Flush()
+}
+
+func (w *writer) writeBatch() error {
+	_, err := w.WriteRows(w.batch)
+	w.batch = w.batch[:0]
+	return err
+}
+
+// Close completes the file.
+func (w *writer) Close() error {
+	err := w.writeBatch()
+	if err != nil {
+		return err
+	}
+	return w.Writer.Close()
 }
 
 // Close discards the rows.
