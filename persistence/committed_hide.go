@@ -16,16 +16,11 @@ const DeletedByTurn = "deleted by its handler"
 
 // hider removes what is still stored but must no longer be read. Every reader of a kind or stream passes through it.
 type hider struct {
-	db     pebble.Reader
-	shard  uint64
-	filter Filter
+	filter  Filter
+	deleted deletedGrains
 
-	erasedThrough map[string]uint64 // by grain
-	// complete says that no other grain of the filter's kind awaits its erasure.
-	complete bool
-	grain    []byte
-	record   entry.Record
-	builder  entry.Builder
+	record  entry.Record
+	builder entry.Builder
 }
 
 // hide replaces the records of deleted grains with placeholders, as their erasure will. Until then, readers of a kind
@@ -37,7 +32,7 @@ func hide(db pebble.Reader, shard uint64, filter Filter, entries []*entry.Reader
 	if pending, err := hasErasures(db, shard, filter.Kind); !pending || err != nil {
 		return err
 	}
-	h := hider{db: db, shard: shard, filter: filter, erasedThrough: map[string]uint64{}}
+	h := hider{filter: filter, deleted: newDeletedGrains(db, shard)}
 	if err := h.preload(entries); err != nil {
 		return err
 	}
@@ -56,19 +51,11 @@ func (h *hider) preload(entries []*entry.Reader) error {
 	if h.filter.Kind == "" {
 		return nil
 	}
-	limit, prefix := 0, AppendGrain(nil, "", h.filter.Kind, "")
+	limit := 0
 	for _, r := range entries {
 		limit += r.Size() / recordBytes
 	}
-	h.complete = true
-	return scan(h.db, erasureGrainKey(h.shard, prefix), func(key, v []byte) (err error) {
-		if len(h.erasedThrough) > limit {
-			h.complete = false
-			return errStop
-		}
-		h.erasedThrough[string(prefix)+string(key)], _, err = decodeErasure(v)
-		return err
-	})
+	return h.deleted.preload(h.filter.Kind, limit)
 }
 
 // hasErasures reports whether a grain of a kind, or of any kind for "", awaits its erasure.
@@ -140,16 +127,11 @@ func (h *hider) next(r *entry.Reader) (bool, error) {
 }
 
 // hides decides about a record of the filter's kind, or of any kind for a stream.
-func (h *hider) hides(index uint64, r *entry.Record) (_ bool, err error) {
+func (h *hider) hides(index uint64, r *entry.Record) (bool, error) {
 	publishes := func(e entry.Effect) bool { return e.Stream == h.filter.Stream }
 	if h.filter.Stream != "" && !slices.ContainsFunc(r.Effects, publishes) {
 		return false, nil
 	}
-	h.grain = AppendGrain(h.grain[:0], r.Tenant, r.Kind, r.Key)
-	through, known := h.erasedThrough[string(h.grain)]
-	if !known && !h.complete {
-		through, err = erasedThrough(h.db, h.shard, h.grain)
-		h.erasedThrough[string(h.grain)] = through
-	}
+	through, err := h.deleted.through(r.Tenant, r.Kind, r.Key)
 	return index <= through, err
 }

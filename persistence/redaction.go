@@ -89,6 +89,21 @@ func (x *Archive) ChangedAfter(grain []byte, index uint64) (bool, error) {
 	return max(at, x.manifest.ErasedThrough) > index, err
 }
 
+// RedactedAfter reports whether a shard may have journaled a redaction after an index. It is safe for concurrent use.
+func (s *Store) RedactedAfter(shard, index uint64) (found bool, _ error) {
+	db := s.db.NewSnapshot() // the manifest and the pending erasures must be of one moment
+	defer db.Close()
+	m, err := loadManifestHeader(db, shard)
+	if err != nil || m.ErasedThrough > index {
+		return true, err
+	}
+	err = scanErasures(db, shard, func(_ []byte, e Erasure) error {
+		found = found || e.Redacted != 0 && e.At > index
+		return nil
+	})
+	return found, err
+}
+
 // Reaches reports whether an erasure may change its grain's records from one index to another.
 func (e Erasure) Reaches(first, last uint64) bool {
 	return first <= e.At && (e.Through != 0 || e.Redacted <= last)
@@ -192,10 +207,15 @@ func scanReplacements(db pebble.Reader, shard, first, last uint64, fn func(value
 	})
 }
 
-func hasReplacements(db pebble.Reader, shard, first, last uint64) (found bool, _ error) {
-	err := scanReplacements(db, shard, first, last, func([]byte) error {
-		found = true
-		return errStop
+func hasReplacement(db pebble.Reader, shard, first, last uint64, matches func(*entry.Record) bool,
+) (found bool, _ error) {
+	err := scanReplacements(db, shard, first, last, func(v []byte) error {
+		_, p, err := decodeReplacement(v)
+		found = err == nil && matches(&p.Record)
+		if found {
+			return errStop
+		}
+		return err
 	})
 	return found, err
 }

@@ -8,14 +8,18 @@ import (
 	"github.com/granary-dev/granary/persistence/archive"
 )
 
+// preloadedErasures cost a reader of one row little, and save a reader of many rows a lookup for each.
+const preloadedErasures = 256
+
 // Sealed is a listed segment, for a reader of data that is derived from it.
 type Sealed struct {
 	Segment entry.Segment
 	// Last is its last index below the floor. A place there may have [AnyData].
 	Last    uint64
 	Objects archive.Store
-	// Redacted says that pending redactions replace some of its records, so that derived data must not be read.
-	Redacted bool
+	// HasReplacement reports whether a pending redaction has a matching replacement for one of its records. Data that is
+	// derived from the original must not be read.
+	HasReplacement func(matches func(*entry.Record) bool) (bool, error)
 	// ErasedThrough returns the index up to which the records of a key are deleted, although the segment may have them.
 	// It is nil if no grain of the kind awaits its erasure.
 	ErasedThrough func(key []byte) (uint64, error)
@@ -37,16 +41,14 @@ func (s *Store) ReadSealed(shard, index uint64, kind string, read func(*Sealed) 
 	} else if err != nil {
 		return err
 	}
-	stale, err := hasReplacements(db, shard, info.First, info.Last)
-	if err != nil {
-		return err
+	sealed := &Sealed{Segment: info, Last: min(info.Last, floor.Index), Objects: tier.objects}
+	sealed.HasReplacement = func(matches func(*entry.Record) bool) (bool, error) {
+		return hasReplacement(db, shard, info.First, info.Last, matches)
 	}
-	sealed := &Sealed{Segment: info, Last: min(info.Last, floor.Index), Objects: tier.objects, Redacted: stale}
-	pending, err := hasErasures(db, shard, kind)
-	if pending {
-		sealed.ErasedThrough = func(key []byte) (uint64, error) {
-			return erasedThrough(db, shard, AppendGrain(nil, "", kind, key))
-		}
+	deleted := newDeletedGrains(db, shard)
+	err = deleted.preload(kind, preloadedErasures)
+	if len(deleted.known) > 0 {
+		sealed.ErasedThrough = func(key []byte) (uint64, error) { return deleted.through("", kind, key) }
 	}
 	if err == nil {
 		err = read(sealed)

@@ -33,6 +33,7 @@ var calledIndirectly = []string{
 
 // testProbes serve only tests, but need a package's unexported names: counters of work, and a few others.
 var testProbes = []symbol{
+	{"cluster/history/search", "BytesRead"},
 	{"cluster/history/scan", "RecordsRead"}, {"cluster/history/scan", "ColumnRowsRead"},
 	{"cluster/history/scan", "ColumnBytesRead"}, {"cluster/history/columns", "Requests"},
 	{"cli/config", "Sample"}, {"cli/config", "Table"}, {"cluster/replication", "ReplicaID"}, {name: "Persisted"},

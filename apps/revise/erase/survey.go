@@ -12,6 +12,7 @@ import (
 
 	"github.com/granary-dev/granary/apps/registry"
 	"github.com/granary-dev/granary/apps/stored/entities"
+	"github.com/granary-dev/granary/cluster/history/search"
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/grains/app"
 	"github.com/granary-dev/granary/grains/app/plan"
@@ -57,6 +58,9 @@ type survey struct {
 	named, parties map[string]bool
 	// values has the texts of the erased events.
 	values map[string]bool
+
+	// gaps has the parts of the journals without anything of the scope. It may be nil.
+	gaps *search.Gaps
 
 	scope    *pb.Scope
 	response *appv1.DeleteEntityResponse

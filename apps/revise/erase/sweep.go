@@ -65,7 +65,7 @@ func (s *survey) eachRecord(ctx context.Context, run *search.Search, visit func(
 func (s *survey) searches(scrubber *scrub.Scrubber, kinds ...string) (all []*search.Search) {
 	for needles := range slices.Chunk(scrubber.Needles(), maxNeedles) {
 		run := s.newSearch(kinds...)
-		run.Needles, all = needles, append(all, run)
+		run.Needles, run.Skip, all = needles, s.gaps, append(all, run)
 	}
 	return all
 }

@@ -76,18 +76,28 @@ func (s *survey) spareKey(key string) {
 }
 
 // spareShared keeps those of some texts that a remaining event has, or a series that the erased events have not
-// reached.
+// reached. It also finds the gaps, so that the sweep need not read the whole history again.
 func (s *survey) spareShared(ctx context.Context, texts []string) error {
 	scope := proto.CloneOf(s.scope)
 	scope.Texts, scope.Through = texts, math.MaxInt64
 	scrubber, others := scrub.New(scope, s.Grains.Catalog), s.newSearch(app.EntityKind)
+	if all := scrubber.Needles(); s.job != nil && len(all) <= maxNeedles {
+		s.gaps = search.NewGaps(all)
+		others.Note = s.gaps
+	}
 	known := -1
 	update := func() {
 		if known == len(s.values) {
 			return
 		}
 		known, others.Needles = len(s.values), nil
-		for _, text := range slices.DeleteFunc(slices.Clone(texts), func(text string) bool { return !s.values[text] }) {
+		left := slices.DeleteFunc(slices.Clone(texts), func(text string) bool { return !s.values[text] })
+		if others.Note != nil {
+			narrowed := proto.CloneOf(scope)
+			narrowed.Texts = left
+			others.Note.WatchOnly(scrub.New(narrowed, s.Grains.Catalog).Needles())
+		}
+		for _, text := range left {
 			for _, spelling := range scrub.Spellings(text) {
 				others.Needles = append(others.Needles, []byte(spelling))
 			}

@@ -10,9 +10,12 @@ import (
 	"github.com/granary-dev/granary/cluster/history/columns"
 	"github.com/granary-dev/granary/cluster/history/group"
 	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/wire"
+	"github.com/granary-dev/granary/internal/entry"
 	"github.com/granary-dev/granary/internal/pace"
 	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/segment"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 	scanv1 "github.com/granary-dev/granary/proto/granary/scan/v1"
 )
 
@@ -74,8 +77,9 @@ func (p *page) readCopy(ctx context.Context, j *JournalPage, sealed *persistence
 		advance(last)
 		return nil
 	}
-	if sealed.Redacted {
-		return errNoCopy
+	stale, err := sealed.HasReplacement(mayReplaceEvent)
+	if err != nil || stale {
+		return cmp.Or(err, errNoCopy)
 	}
 	lookups, err := lookupsOf(ctx, j.Store, sealed, s.Equalities)
 	if err != nil {
@@ -124,6 +128,17 @@ func (p *page) readCopy(ctx context.Context, j *JournalPage, sealed *persistence
 	}
 	advance(last)
 	return nil
+}
+
+// mayReplaceEvent reports whether the original of a replacement may be in a columnar copy, which has only events.
+// An event that is erased whole becomes an update like that of a backfill.
+func mayReplaceEvent(r *entry.Record) bool {
+	if r.Event != app.UpdateType {
+		return wire.HoldsEvent(r.Event)
+	}
+	var update pb.Update
+	err := update.UnmarshalVTUnsafe(r.Payload)
+	return err != nil || update.Backfill
 }
 
 // openTables reads those of a group that may have wanted rows.

@@ -29,10 +29,15 @@ type Search struct {
 	Grains []string
 	// Needles may change between two pages.
 	Needles [][]byte
+	// Note, if set, gets the gaps that the search finds. Skip, if set, has those of an earlier search, and Needles must
+	// then not grow.
+	Note, Skip *Gaps
 
 	// shards has the last page of each, without its records, and ends the index that the current run must reach.
 	shards map[uint64]*scanv1.SearchPage
 	ends   map[uint64]uint64
+	// skipped has the gaps that apply.
+	skipped map[uint64]*shardGaps
 }
 
 // Page is some matching records of one shard, in journal order.
@@ -67,7 +72,7 @@ func (p *Page) Owns(r *entry.Record) bool {
 // Run visits the pages up to the present end of each journal, or until no needle is left. The next run continues there.
 func (s *Search) Run(ctx context.Context, visit func(*Page) error) error {
 	if s.shards == nil {
-		s.shards = map[uint64]*scanv1.SearchPage{}
+		s.shards, s.skipped = map[uint64]*scanv1.SearchPage{}, s.Skip.of(s.Needles)
 	}
 	s.ends = map[uint64]uint64{}
 	for len(s.Needles) > 0 {
@@ -92,19 +97,24 @@ func (s *Search) Run(ctx context.Context, visit func(*Page) error) error {
 // requests returns those for the shards that the run has not finished. A new shard has its parent's past, and is read
 // from the beginning.
 func (s *Search) requests(ctx context.Context) map[uint64]*scanv1.SearchRequest {
-	requests := map[uint64]*scanv1.SearchRequest{}
+	requests, watched := map[uint64]*scanv1.SearchRequest{}, s.Note.needles()
 	for i := range s.Caller.Table().Len() {
 		shard := uint64(i + 1)
 		at := s.shards[shard]
 		if end, begun := s.ends[shard]; (!begun || at.GetIndex() < end) && len(requests) < parallelism {
 			requests[shard] = &scanv1.SearchRequest{Needles: s.Needles, Grains: s.Grains, Index: at.GetIndex(),
-				Data: at.GetData(), Unpaced: pace.Overdue(ctx)}
+				Data: at.GetData(), Unpaced: pace.Overdue(ctx), Watched: watched}
+			s.skipped[shard].narrow(requests[shard])
 		}
 	}
 	return requests
 }
 
 func (s *Search) take(shard uint64, res *scanv1.SearchPage, visit func(*Page) error) error {
+	if res.Redacted {
+		delete(s.skipped, shard)
+		return nil
+	}
 	records, err := entry.ReadPlaced(res.Records)
 	if err == nil {
 		err = visit(&Page{shard, res.Applied, records, res.FirstHash, res.LastHash})
@@ -114,7 +124,10 @@ func (s *Search) take(shard uint64, res *scanv1.SearchPage, visit func(*Page) er
 	} else if err != nil {
 		return err
 	}
-	res.Records, s.shards[shard] = nil, res
+	if s.Note != nil {
+		s.Note.add(shard, res)
+	}
+	res.Records, res.Gaps, s.shards[shard] = nil, nil, res
 	if _, begun := s.ends[shard]; !begun {
 		s.ends[shard] = res.Applied
 	}

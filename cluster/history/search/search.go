@@ -6,9 +6,11 @@
 package search
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/history/scan"
@@ -26,6 +28,11 @@ const (
 	chunkedBytes = 256 << 10
 )
 
+var bytesRead atomic.Uint64
+
+// BytesRead returns how many bytes of entries this process has searched.
+func BytesRead() uint64 { return bytesRead.Load() }
+
 var pageMethod = shardcall.NewJob("granary.scan.v1/Search",
 	func(req *scanv1.SearchRequest) shardcall.Step[scanv1.SearchPage] {
 		return (&page{req: req}).step
@@ -38,6 +45,8 @@ type page struct {
 
 	journal scan.JournalPage
 	matcher *matcher
+	// gaps is nil unless the request watches any bytes.
+	gaps    *gapFinder
 	found   []entry.Placed
 	bytes   int
 	builder entry.Builder
@@ -53,23 +62,42 @@ func (p *page) step(s *actors.Shard) (*scanv1.SearchPage, *actors.Background, er
 	}
 	shard := s.JournalEnd().Shard
 	p.res = &scanv1.SearchPage{Applied: extent.Applied.Index, FirstHash: extent.FirstHash, LastHash: extent.LastHash}
-	p.journal = scan.JournalPage{Store: extent.Store, Shard: shard, End: extent.Applied.Index,
+	end := min(extent.Applied.Index, cmp.Or(p.req.End, extent.Applied.Index))
+	p.journal = scan.JournalPage{Store: extent.Store, Shard: shard, End: end,
 		At: persistence.Place{Lineage: shard, Index: p.req.Index, Data: p.req.Data}}
 	return nil, &actors.Background{Run: p.read, Unpaced: p.req.Unpaced}, nil
 }
 
-func (p *page) read(ctx context.Context) error {
+func (p *page) read(ctx context.Context) (err error) {
+	if p.req.RedactedAfter != 0 {
+		p.res.Redacted, err = p.journal.Store.RedactedAfter(p.journal.Shard, p.req.RedactedAfter)
+	}
+	if err != nil || p.res.Redacted {
+		return err
+	}
 	p.matcher = newMatcher(p.req.Needles)
 	filter := persistence.Filter{Retained: true}
-	if len(p.req.Grains) == 1 { // a segment then decompresses only that kind
+	if len(p.req.Watched) > 0 {
+		p.gaps = &gapFinder{matcher: newMatcher(slices.Concat(p.req.Watched, p.req.Needles)), after: p.req.Index}
+	} else if len(p.req.Grains) == 1 { // a segment then decompresses only that kind
 		filter.Kind, _, _ = strings.Cut(p.req.Grains[0], "/")
 	}
-	err := p.journal.Read(ctx, filter, func() bool { return p.bytes >= pageBytes }, p.addEntry)
+	err = p.journal.Read(ctx, filter, func() bool { return p.bytes >= pageBytes }, p.addEntry)
 	p.res.Records, p.res.Index, p.res.Data = entry.AppendPlaced(nil, p.found), p.journal.At.Index, p.journal.At.Data
+	if p.gaps != nil {
+		p.res.Gaps = p.gaps.finish(p.journal.At)
+	}
+	bytesRead.Add(uint64(p.journal.Bytes))
 	return err
 }
 
 func (p *page) addEntry(e *entry.Reader) error {
+	if p.gaps != nil {
+		hit, err := p.gaps.add(e)
+		if !hit || err != nil {
+			return err
+		}
+	}
 	matches := p.matcher.matches(e.Data())
 	if !matches && e.Size() < chunkedBytes {
 		return nil

@@ -33,7 +33,13 @@ type SearchRequest struct {
 	// The last data entry up to there.
 	Data uint64 `protobuf:"varint,4,opt,name=data,proto3" json:"data,omitempty"`
 	// As in PageRequest.
-	Unpaced       bool `protobuf:"varint,5,opt,name=unpaced,proto3" json:"unpaced,omitempty"`
+	Unpaced bool `protobuf:"varint,5,opt,name=unpaced,proto3" json:"unpaced,omitempty"`
+	// The page ends at this entry at the latest. 0 means no bound.
+	End uint64 `protobuf:"varint,6,opt,name=end,proto3" json:"end,omitempty"`
+	// Asks for the gaps between the entries that have any of these bytes, in grains of any kind.
+	Watched [][]byte `protobuf:"bytes,7,rep,name=watched,proto3" json:"watched,omitempty"`
+	// Unless it is 0, asks whether the shard has redacted anything after this index.
+	RedactedAfter uint64 `protobuf:"varint,8,opt,name=redacted_after,json=redactedAfter,proto3" json:"redacted_after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -103,6 +109,27 @@ func (x *SearchRequest) GetUnpaced() bool {
 	return false
 }
 
+func (x *SearchRequest) GetEnd() uint64 {
+	if x != nil {
+		return x.End
+	}
+	return 0
+}
+
+func (x *SearchRequest) GetWatched() [][]byte {
+	if x != nil {
+		return x.Watched
+	}
+	return nil
+}
+
+func (x *SearchRequest) GetRedactedAfter() uint64 {
+	if x != nil {
+		return x.RedactedAfter
+	}
+	return 0
+}
+
 // SearchPage is the response to a SearchRequest.
 type SearchPage struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -117,7 +144,11 @@ type SearchPage struct {
 	// The first hash of the shard's grains.
 	FirstHash uint64 `protobuf:"fixed64,5,opt,name=first_hash,json=firstHash,proto3" json:"first_hash,omitempty"`
 	// The last one.
-	LastHash      uint64 `protobuf:"fixed64,6,opt,name=last_hash,json=lastHash,proto3" json:"last_hash,omitempty"`
+	LastHash uint64 `protobuf:"fixed64,6,opt,name=last_hash,json=lastHash,proto3" json:"last_hash,omitempty"`
+	// In journal order. Short ones may be left out.
+	Gaps []*SearchGap `protobuf:"bytes,7,rep,name=gaps,proto3" json:"gaps,omitempty"`
+	// The shard may have redacted something after redacted_after. The page then has nothing else.
+	Redacted      bool `protobuf:"varint,8,opt,name=redacted,proto3" json:"redacted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -194,17 +225,98 @@ func (x *SearchPage) GetLastHash() uint64 {
 	return 0
 }
 
+func (x *SearchPage) GetGaps() []*SearchGap {
+	if x != nil {
+		return x.Gaps
+	}
+	return nil
+}
+
+func (x *SearchPage) GetRedacted() bool {
+	if x != nil {
+		return x.Redacted
+	}
+	return false
+}
+
+// SearchGap is a range of entries without any watched bytes.
+type SearchGap struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// It starts after this entry.
+	After uint64 `protobuf:"varint,1,opt,name=after,proto3" json:"after,omitempty"`
+	// Its last entry.
+	Last uint64 `protobuf:"varint,2,opt,name=last,proto3" json:"last,omitempty"`
+	// The last data entry up to there.
+	Data          uint64 `protobuf:"varint,3,opt,name=data,proto3" json:"data,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SearchGap) Reset() {
+	*x = SearchGap{}
+	mi := &file_granary_scan_v1_search_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SearchGap) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SearchGap) ProtoMessage() {}
+
+func (x *SearchGap) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_scan_v1_search_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SearchGap.ProtoReflect.Descriptor instead.
+func (*SearchGap) Descriptor() ([]byte, []int) {
+	return file_granary_scan_v1_search_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *SearchGap) GetAfter() uint64 {
+	if x != nil {
+		return x.After
+	}
+	return 0
+}
+
+func (x *SearchGap) GetLast() uint64 {
+	if x != nil {
+		return x.Last
+	}
+	return 0
+}
+
+func (x *SearchGap) GetData() uint64 {
+	if x != nil {
+		return x.Data
+	}
+	return 0
+}
+
 var File_granary_scan_v1_search_proto protoreflect.FileDescriptor
 
 const file_granary_scan_v1_search_proto_rawDesc = "" +
 	"\n" +
-	"\x1cgranary/scan/v1/search.proto\x12\x0fgranary.scan.v1\"\x85\x01\n" +
+	"\x1cgranary/scan/v1/search.proto\x12\x0fgranary.scan.v1\"\xd8\x01\n" +
 	"\rSearchRequest\x12\x18\n" +
 	"\aneedles\x18\x01 \x03(\fR\aneedles\x12\x16\n" +
 	"\x06grains\x18\x02 \x03(\tR\x06grains\x12\x14\n" +
 	"\x05index\x18\x03 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04data\x18\x04 \x01(\x04R\x04data\x12\x18\n" +
-	"\aunpaced\x18\x05 \x01(\bR\aunpaced\"\xa6\x01\n" +
+	"\aunpaced\x18\x05 \x01(\bR\aunpaced\x12\x10\n" +
+	"\x03end\x18\x06 \x01(\x04R\x03end\x12\x18\n" +
+	"\awatched\x18\a \x03(\fR\awatched\x12%\n" +
+	"\x0eredacted_after\x18\b \x01(\x04R\rredactedAfter\"\xf2\x01\n" +
 	"\n" +
 	"SearchPage\x12\x18\n" +
 	"\arecords\x18\x01 \x01(\fR\arecords\x12\x14\n" +
@@ -213,7 +325,13 @@ const file_granary_scan_v1_search_proto_rawDesc = "" +
 	"\aapplied\x18\x04 \x01(\x04R\aapplied\x12\x1d\n" +
 	"\n" +
 	"first_hash\x18\x05 \x01(\x06R\tfirstHash\x12\x1b\n" +
-	"\tlast_hash\x18\x06 \x01(\x06R\blastHashB=Z;github.com/granary-dev/granary/proto/granary/scan/v1;scanv1b\x06proto3"
+	"\tlast_hash\x18\x06 \x01(\x06R\blastHash\x12.\n" +
+	"\x04gaps\x18\a \x03(\v2\x1a.granary.scan.v1.SearchGapR\x04gaps\x12\x1a\n" +
+	"\bredacted\x18\b \x01(\bR\bredacted\"I\n" +
+	"\tSearchGap\x12\x14\n" +
+	"\x05after\x18\x01 \x01(\x04R\x05after\x12\x12\n" +
+	"\x04last\x18\x02 \x01(\x04R\x04last\x12\x12\n" +
+	"\x04data\x18\x03 \x01(\x04R\x04dataB=Z;github.com/granary-dev/granary/proto/granary/scan/v1;scanv1b\x06proto3"
 
 var (
 	file_granary_scan_v1_search_proto_rawDescOnce sync.Once
@@ -227,17 +345,19 @@ func file_granary_scan_v1_search_proto_rawDescGZIP() []byte {
 	return file_granary_scan_v1_search_proto_rawDescData
 }
 
-var file_granary_scan_v1_search_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
+var file_granary_scan_v1_search_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
 var file_granary_scan_v1_search_proto_goTypes = []any{
 	(*SearchRequest)(nil), // 0: granary.scan.v1.SearchRequest
 	(*SearchPage)(nil),    // 1: granary.scan.v1.SearchPage
+	(*SearchGap)(nil),     // 2: granary.scan.v1.SearchGap
 }
 var file_granary_scan_v1_search_proto_depIdxs = []int32{
-	0, // [0:0] is the sub-list for method output_type
-	0, // [0:0] is the sub-list for method input_type
-	0, // [0:0] is the sub-list for extension type_name
-	0, // [0:0] is the sub-list for extension extendee
-	0, // [0:0] is the sub-list for field type_name
+	2, // 0: granary.scan.v1.SearchPage.gaps:type_name -> granary.scan.v1.SearchGap
+	1, // [1:1] is the sub-list for method output_type
+	1, // [1:1] is the sub-list for method input_type
+	1, // [1:1] is the sub-list for extension type_name
+	1, // [1:1] is the sub-list for extension extendee
+	0, // [0:1] is the sub-list for field type_name
 }
 
 func init() { file_granary_scan_v1_search_proto_init() }
@@ -251,7 +371,7 @@ func file_granary_scan_v1_search_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_scan_v1_search_proto_rawDesc), len(file_granary_scan_v1_search_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   2,
+			NumMessages:   3,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

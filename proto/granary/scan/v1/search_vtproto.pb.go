@@ -44,6 +44,25 @@ func (m *SearchRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.RedactedAfter != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.RedactedAfter))
+		i--
+		dAtA[i] = 0x40
+	}
+	if len(m.Watched) > 0 {
+		for iNdEx := len(m.Watched) - 1; iNdEx >= 0; iNdEx-- {
+			i -= len(m.Watched[iNdEx])
+			copy(dAtA[i:], m.Watched[iNdEx])
+			i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.Watched[iNdEx])))
+			i--
+			dAtA[i] = 0x3a
+		}
+	}
+	if m.End != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.End))
+		i--
+		dAtA[i] = 0x30
+	}
 	if m.Unpaced {
 		i--
 		dAtA[i] = 1
@@ -106,6 +125,24 @@ func (m *SearchPage) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Redacted {
+		i--
+		dAtA[i] = 1
+		i--
+		dAtA[i] = 0x40
+	}
+	if len(m.Gaps) > 0 {
+		for iNdEx := len(m.Gaps) - 1; iNdEx >= 0; iNdEx-- {
+			size, err := m.Gaps[iNdEx].MarshalToSizedBufferVT(dAtA[:i])
+			if err != nil {
+				return 0, err
+			}
+			i -= size
+			i = protohelpers.EncodeVarint(dAtA, i, uint64(size))
+			i--
+			dAtA[i] = 0x3a
+		}
+	}
 	if m.LastHash != 0 {
 		i -= 8
 		binary.LittleEndian.PutUint64(dAtA[i:], uint64(m.LastHash))
@@ -143,6 +180,49 @@ func (m *SearchPage) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	return len(dAtA) - i, nil
 }
 
+func (m *SearchGap) MarshalVT() (dAtA []byte, err error) {
+	if m == nil {
+		return nil, nil
+	}
+	size := m.SizeVT()
+	dAtA = make([]byte, size)
+	n, err := m.MarshalToSizedBufferVT(dAtA[:size])
+	if err != nil {
+		return nil, err
+	}
+	return dAtA[:n], nil
+}
+
+func (m *SearchGap) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
+	if m == nil {
+		return 0, nil
+	}
+	i := len(dAtA)
+	_ = i
+	var l int
+	_ = l
+	if m.unknownFields != nil {
+		i -= len(m.unknownFields)
+		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.Data != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Data))
+		i--
+		dAtA[i] = 0x18
+	}
+	if m.Last != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Last))
+		i--
+		dAtA[i] = 0x10
+	}
+	if m.After != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.After))
+		i--
+		dAtA[i] = 0x8
+	}
+	return len(dAtA) - i, nil
+}
+
 func (m *SearchRequest) SizeVT() (n int) {
 	if m == nil {
 		return 0
@@ -169,6 +249,18 @@ func (m *SearchRequest) SizeVT() (n int) {
 	}
 	if m.Unpaced {
 		n += 2
+	}
+	if m.End != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.End))
+	}
+	if len(m.Watched) > 0 {
+		for _, b := range m.Watched {
+			l = len(b)
+			n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+		}
+	}
+	if m.RedactedAfter != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.RedactedAfter))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -198,6 +290,34 @@ func (m *SearchPage) SizeVT() (n int) {
 	}
 	if m.LastHash != 0 {
 		n += 9
+	}
+	if len(m.Gaps) > 0 {
+		for _, e := range m.Gaps {
+			l = e.SizeVT()
+			n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+		}
+	}
+	if m.Redacted {
+		n += 2
+	}
+	n += len(m.unknownFields)
+	return n
+}
+
+func (m *SearchGap) SizeVT() (n int) {
+	if m == nil {
+		return 0
+	}
+	var l int
+	_ = l
+	if m.After != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.After))
+	}
+	if m.Last != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.Last))
+	}
+	if m.Data != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.Data))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -245,6 +365,22 @@ func (m *SearchRequest) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			v = int(varint)
 			m.Unpaced = bool(v != 0)
+		case 6:
+			if m.End, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "End"); err != nil {
+				return err
+			}
+		case 7:
+			var postIndex int
+			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Watched"); err != nil {
+				return err
+			}
+			m.Watched = append(m.Watched, make([]byte, postIndex-iNdEx))
+			copy(m.Watched[len(m.Watched)-1], dAtA[iNdEx:postIndex])
+			iNdEx = postIndex
+		case 8:
+			if m.RedactedAfter, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "RedactedAfter"); err != nil {
+				return err
+			}
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -310,6 +446,59 @@ func (m *SearchPage) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			m.LastHash = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
 			iNdEx += 8
+		case 7:
+			var postIndex int
+			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Gaps"); err != nil {
+				return err
+			}
+			m.Gaps = append(m.Gaps, &SearchGap{})
+			if err := m.Gaps[len(m.Gaps)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
+		case 8:
+			var v int
+			var varint uint64
+			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Redacted"); err != nil {
+				return err
+			}
+			v = int(varint)
+			m.Redacted = bool(v != 0)
+		default:
+			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
+				return err
+			}
+		}
+	}
+
+	if iNdEx > l {
+		return io.ErrUnexpectedEOF
+	}
+	return nil
+}
+func (m *SearchGap) UnmarshalVT(dAtA []byte) (err error) {
+	l := len(dAtA)
+	iNdEx := 0
+	for iNdEx < l {
+		preIndex := iNdEx
+		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "SearchGap")
+		if err != nil {
+			return err
+		}
+		iNdEx = next
+		switch fieldNum {
+		case 1:
+			if m.After, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "After"); err != nil {
+				return err
+			}
+		case 2:
+			if m.Last, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Last"); err != nil {
+				return err
+			}
+		case 3:
+			if m.Data, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Data"); err != nil {
+				return err
+			}
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -326,3 +515,5 @@ func (m *SearchPage) UnmarshalVT(dAtA []byte) (err error) {
 func (m *SearchRequest) UnmarshalVTUnsafe(data []byte) error { return m.UnmarshalVT(data) }
 
 func (m *SearchPage) UnmarshalVTUnsafe(data []byte) error { return m.UnmarshalVT(data) }
+
+func (m *SearchGap) UnmarshalVTUnsafe(data []byte) error { return m.UnmarshalVT(data) }
