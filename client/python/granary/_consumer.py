@@ -20,7 +20,8 @@ from ._transport import Request, Send, Transport
 # Seconds that a pull waits for messages, and so the longest delay of a stop.
 _PULL_WAIT = 5.0
 _CLOSE_TIMEOUT = 5.0
-_SHORTEST_LEASE = "0.1s"
+# The server's backoff after a nack doubles up to this many seconds.
+_LONGEST_BACKOFF = 300
 
 M = TypeVar("M", bound="Delivery")
 
@@ -74,10 +75,10 @@ class _Lease:
             message._settled = True
         return held
 
-    async def expire(self, timeout: float | None) -> None:
-        """End the lease as a crash does. The server then finds out which of its messages is the poison one."""
+    async def expire(self, attempt: int, timeout: float | None) -> None:
+        """Let the lease end after a nack's backoff. Unlike a nack, that makes the server look for a poison message."""
         self.end()
-        await self._call("Extend", timeout, leaseDuration=_SHORTEST_LEASE)
+        await self._call("Extend", timeout, leaseDuration=f"{min(2 ** (attempt - 1), _LONGEST_BACKOFF)}s")
 
     async def _call(self, method: str, timeout: float | None, **fields: object) -> bool:
         """Return False if the lease no longer holds the messages."""
@@ -244,7 +245,7 @@ class Consumer(Generic[M]):
         if len(unsettled) == 1:
             await unsettled[0]._nack(reason, None, False, timeout)
         elif unsettled:
-            await unsettled[0]._lease.expire(timeout)
+            await unsettled[0]._lease.expire(max(m.attempt for m in unsettled), timeout)
             self._released = True  # a release would count no attempt
 
     def _end_lease(self) -> None:

@@ -227,7 +227,8 @@ class Transport:
 
     def _connection_error(self, node: Node, cause: Exception, deadline: float) -> GranaryError:
         if time.monotonic() >= deadline:
-            return DeadlineExceeded(f"{node.target} did not answer in time", "DEADLINE_EXCEEDED")
+            message = f"{node.target} did not answer in time; a write may still take effect"
+            return DeadlineExceeded(message, "DEADLINE_EXCEEDED")
         # Once a node has answered, the settings are right, and one misconfigured node must not fail calls.
         rejected = type(cause) in (ssl.SSLError, ssl.SSLCertVerificationError) and "EOF" not in str(cause)
         if rejected and not any(other.answered_at for other in self._nodes):

@@ -66,7 +66,15 @@ class Consumer(TestCase):
                 self.assertTrue(pulled.ack(pulled.messages[:acked]))
                 break
             self.assertEqual(calls(node), want)
-        self.assertEqual(node.calls[-1].body["leaseDuration"], "0.1s")
+
+    def test_a_failed_batch_returns_after_the_backoff(self):
+        for attempt, want in (1, "1s"), (4, "8s"), (2000, "300s"):
+            pulled = batch("ab")
+            pulled["messages"][1]["attempt"] = attempt
+            node = self.node(pulled, {})
+            for _ in self.client(node).consume_batches("s"):
+                break
+            self.assertEqual(node.calls[-1].body["leaseDuration"], want)
 
     def test_a_batch_reports_a_lost_lease_and_refuses_other_messages(self):
         node = self.node(batch("ab"), refusal("failed_precondition", "LEASE_EXPIRED"), {}, batch("a"), {})

@@ -9,7 +9,8 @@ import type { CallOptions } from './options.js';
 import type { Request, Send, Transport } from './transport.js';
 
 const pullWaitMs = 5000;
-const shortestLease = '0.1s';
+/** The server's backoff after a nack doubles up to this many seconds. */
+const longestBackoff = 300;
 /** @internal */
 export const whileClosing = { timeoutMs: 5000 };
 
@@ -174,7 +175,7 @@ class Lease {
     };
   }
 
-  /** Returns the unsettled messages. If there are several, the server finds the poison one as after a crash. */
+  /** Returns the unsettled messages. Several expire after a nack's backoff, so that the server finds a poison one. */
   async #finish(messages: PulledMessage[], reason: string, options: CallOptions): Promise<void> {
     for (const message of messages) {
       // The caller got the error; the message must return.
@@ -186,7 +187,9 @@ class Lease {
       return;
     }
     this.#ended.abort();
-    this.expiring = await this.#call('Extend', { leaseDuration: shortestLease }, options);
+    const failures = Math.max(...unsettled.map(({ attempt = 1 }) => attempt));
+    const leaseDuration = `${Math.min(2 ** (failures - 1), longestBackoff)}s`;
+    this.expiring = await this.#call('Extend', { leaseDuration }, options);
   }
 
   #settle(messages: PulledMessage[], method: string, fields: object, options: CallOptions): Promise<boolean> {

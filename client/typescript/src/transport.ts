@@ -221,7 +221,8 @@ export class Transport {
 
   #connectionError({ target }: Node, { code, message }: ConnectionError, deadline: number): GranaryError {
     if (performance.now() >= deadline) {
-      return new DeadlineExceeded(`${target} did not answer in time`, 'DEADLINE_EXCEEDED');
+      const text = `${target} did not answer in time; a write may still take effect`;
+      return new DeadlineExceeded(text, 'DEADLINE_EXCEEDED');
     }
     // Once a node has answered, the settings are right, and one misconfigured node must not fail calls.
     if (!this.#answered && /^(ERR_SSL|ERR_TLS|EPROTO$)|CERT|SIGNATURE/.test(code)) {

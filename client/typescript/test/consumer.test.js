@@ -71,7 +71,18 @@ test('the rest of a batch is nacked only if it is one message', async (t) => {
       break;
     }
     assert.equal(calls(node), want);
-    if (acked < 2) assert.equal(node.calls.at(-1).body.leaseDuration, '0.1s');
+  }
+});
+
+test('a failed batch returns after the backoff', async (t) => {
+  for (const [attempt, want] of Object.entries({ 1: '1s', 4: '8s', 2000: '300s' })) {
+    const pulled = batch('ab');
+    pulled.messages[1].attempt = Number(attempt);
+    const node = await startNode(t, pulled, {});
+    const batches = clientOf(node).consumeBatches('s');
+    await batches.next();
+    await batches.return();
+    assert.equal(node.calls.at(-1).body.leaseDuration, want);
   }
 });
 
