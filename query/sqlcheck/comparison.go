@@ -85,6 +85,8 @@ func mismatch(how comparison, x, y value) string {
 	case x.isText() && y.isNumber() && !x.affinity && !y.affinity:
 		return "any text is greater than any number; use a number on both sides, such as date_part('hour', TIME), " +
 			"unixepoch(TIME) or CAST(TEXT AS INTEGER)"
+	case how == order && x.class == text && x.affinity && y.isNumber() && y.constant:
+		return "this compares as text, so that '10' is less than 9; write CAST(TEXT AS REAL), or quote the number"
 	case x.isTime() && y.class == text && y.literal != "" && (how == equality || !yearOrMonth.MatchString(y.literal)):
 		return "this compares a time with text that is not one; " + wantTime
 	case (x.class == twoDigits || x.class == clock) && y.isText() && unpadded.MatchString(y.literal):

@@ -57,6 +57,8 @@ var mistakes = [][2]string{
 	{"WITH g AS (SELECT sum(_bad) AS b, count(*) AS n FROM pay) SELECT 1.0 * b / n FROM g", "WHERE _bad_mature"},
 	{"SELECT avg(_bad) FROM pay -- WHERE _bad_mature", "WHERE _bad_mature"},
 	{"sum(card)", "CAST(card AS REAL)"},
+	{"card > 9", "compares as text"},
+	{"card BETWEEN 9 AND 10", "compares as text"},
 	{"SELECT avg(c) FROM (SELECT card AS c FROM pay)", "CAST(c AS REAL)"},
 	{"avg(at)", "unixepoch(at)"},
 	{"CAST(at AS DATE)", "write date(at)"},
