@@ -76,7 +76,7 @@ func TestDecisionTable(t *testing.T) {
 	f.Apply(strings.NewReplacer("tries:", "n:", "avg:", "max:").Replace(undecided))
 	f.AwaitBackfill()
 	f.Send("payment", payment(4, 3*time.Minute, "ada", 7, 1))
-	f.expect("SELECT id, outcome, card_n, card_spend FROM pay_payment_decisions WHERE id > 2", "3 decline 2 NULL")
+	f.expect("SELECT id, outcome, card_n, card_spend FROM pay_payment_decisions WHERE id > '2'", "3 decline 2 NULL")
 	f.expect("SELECT card_spend FROM pay_payment_features", "NULL; 100; 300; 300")
 }
 
