@@ -68,29 +68,46 @@ export const test = base.extend<{ expectedFailures: RegExp[] }, { demo: Demo; se
     { auto: true },
   ],
 
-  // Every test also fails on a script error, a violation of the content security policy, or markup that took effect.
-  page: async ({ page }, use) => {
-    const problems: string[] = [];
-    page.on('pageerror', (error) => problems.push(error.stack ?? error.message));
-    page.on('dialog', (dialog) => problems.push(`dialog: ${dialog.message()}`));
-    page.on('request', (request) => request.url().endsWith('/x') && problems.push('an injected image was requested'));
-    page.on('console', (message) => /Content Security|Trusted/.test(message.text()) && problems.push(message.text()));
-    await use(page);
-    expect(problems).toEqual([]);
-  },
+  page: ({ page }, use) => watching(page, use),
 });
 
-/** Runs on the node with access control. `signIn` gives the tab a new key named analyst, with some roles. */
-export const analystTest = test.extend<{ signIn: (...roles: string[]) => Promise<void> }>({
+/** Fails the test on a script error, a violation of the content security policy, or markup that took effect. */
+async function watching(page: Page, use: (page: Page) => Promise<void>) {
+  const problems: string[] = [];
+  page.on('pageerror', (error) => problems.push(error.stack ?? error.message));
+  page.on('dialog', (dialog) => problems.push(`dialog: ${dialog.message()}`));
+  page.on('request', (request) => request.url().endsWith('/x') && problems.push('an injected image was requested'));
+  page.on('console', (message) => /Content Security|Trusted/.test(message.text()) && problems.push(message.text()));
+  await use(page);
+  expect(problems).toEqual([]);
+}
+
+async function giveKey(page: Page, secured: Secured, name: string, roles: string[]) {
+  const token = await secured.createKey(name, ...roles);
+  // Do not mock this page: the first request to the node must be alone. Chromium answers the node's request for a
+  // client certificate once per pending request, and each answer can abort the others with ERR_NETWORK_CHANGED.
+  await page.goto(`${secured.client.origin}/healthz`);
+  await page.evaluate((token) => sessionStorage.setItem('granary.token', token), token);
+}
+
+interface People {
+  /** Gives the tab a new key named analyst, with some roles. */
+  signIn: (...roles: string[]) => Promise<void>;
+  /** Returns a second tab, which has a new key named colleague. */
+  colleague: (...roles: string[]) => Promise<Page>;
+}
+
+/** Runs on the node with access control. */
+export const analystTest = test.extend<People>({
   baseURL: ({ secured }, use) => use(secured.ui),
-  signIn: ({ page, secured }, use) =>
-    use(async (...roles) => {
-      const token = await secured.createKey('analyst', ...roles);
-      // Do not mock this page: the first request to the node must be alone. Chromium answers the node's request for a
-      // client certificate once per pending request, and each answer can abort the others with ERR_NETWORK_CHANGED.
-      await page.goto(`${secured.client.origin}/healthz`);
-      await page.evaluate((token) => sessionStorage.setItem('granary.token', token), token);
-    }),
+  signIn: ({ page, secured }, use) => use((...roles) => giveKey(page, secured, 'analyst', roles)),
+  colleague: async ({ context, secured }, use) =>
+    watching(await context.newPage(), (tab) =>
+      use(async (...roles) => {
+        await giveKey(tab, secured, 'colleague', roles);
+        return tab;
+      }),
+    ),
 });
 
 export const url = (view: string, params: Record<string, string>) => `${view}?${new URLSearchParams(params)}`;

@@ -16,8 +16,13 @@
 
 <!-- A disabled button would lose the focus while the next page loads. -->
 {#if page || next}
-  <button class="small" aria-disabled={!page} onclick={() => page && go(amend({ page: previous.get(page) }))}>
+  <button
+    class="small"
+    data-repeats
+    aria-disabled={!page}
+    onclick={() => page && go(amend({ page: previous.get(page) }))}
+  >
     {page && !previous.has(page) ? 'First page' : 'Previous'}
   </button>
-  <button class="small" aria-disabled={!next} onclick={forward}>Next</button>
+  <button class="small" data-repeats aria-disabled={!next} onclick={forward}>Next</button>
 {/if}

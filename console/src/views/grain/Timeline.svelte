@@ -52,7 +52,7 @@
 <Load from={ends}>
   {#if last}
     <div class="row">
-      <button class="small" disabled={shown <= first} onclick={() => slide(shown - 1n)}>Older</button>
+      <button class="small" data-repeats disabled={shown <= first} onclick={() => slide(shown - 1n)}>Older</button>
       <input
         class="grow"
         type="range"
@@ -62,7 +62,7 @@
         value={Number(shown - first)}
         oninput={(e) => slide(first + BigInt(e.currentTarget.value))}
       />
-      <button class="small" disabled={shown >= last} onclick={() => slide(shown + 1n)}>Newer</button>
+      <button class="small" data-repeats disabled={shown >= last} onclick={() => slide(shown + 1n)}>Newer</button>
       <span class="position number">{integer(shown)} <span class="muted">of {integer(last)}</span></span>
       <label>
         <input type="checkbox" checked={!pinned} onchange={() => replace({ seq: pinned ? '' : last })} /> Follow latest

@@ -264,8 +264,12 @@
         <input aria-label="Note" placeholder="Note (optional)" maxlength="2000" bind:value={note.text} />
       {/if}
       <span class="row steps">
-        <button aria-keyshortcuts="k" onclick={previous}>Previous case <kbd aria-hidden="true">K</kbd></button>
-        <button aria-keyshortcuts="j" onclick={() => next()}>Next case <kbd aria-hidden="true">J</kbd></button>
+        <button data-repeats aria-keyshortcuts="k" onclick={previous}>
+          Previous case <kbd aria-hidden="true">K</kbd>
+        </button>
+        <button data-repeats aria-keyshortcuts="j" onclick={() => next()}>
+          Next case <kbd aria-hidden="true">J</kbd>
+        </button>
       </span>
     </div>
     <p class="hidden" role="status">{announcement}</p>
