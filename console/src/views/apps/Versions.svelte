@@ -1,6 +1,7 @@
 <!-- @component Lists versions, shows what each changed, and applies an earlier one again. -->
 <script lang="ts">
   import { untrack } from 'svelte';
+  import Listing from '../../components/Listing.svelte';
   import Load from '../../components/Load.svelte';
   import Panel from '../../components/Panel.svelte';
   import Problem from '../../components/Problem.svelte';
@@ -104,9 +105,9 @@
               {onapplied}
             />
           {/if}
-          <Panel title="File of version {chosen}"><pre class="pad">{loaded.source}</pre></Panel>
+          <Panel title="File of version {chosen}"><Listing text={loaded.source} /></Panel>
           {#each Object.entries(loaded.scripts ?? {}) as [path, script] (path)}
-            <Panel title="Script {path} of version {chosen}"><pre class="pad">{script}</pre></Panel>
+            <Panel title="Script {path} of version {chosen}"><Listing text={script} /></Panel>
           {/each}
         {/snippet}
       </Load>
