@@ -4,6 +4,7 @@ import { execFile, spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { resolve } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -24,15 +25,19 @@ export async function start<Ready>(...args: string[]) {
   let log = '';
   child.stderr.on('data', (text) => (log += text));
   const exited = once(child, 'exit');
-  const terminate = () => child.kill('SIGTERM');
-  process.once('exit', terminate);
+  process.once('exit', () => child.kill('SIGTERM'));
   const [line] = await Promise.race([
     once(createInterface(child.stdout), 'line'),
     exited.then(() => Promise.reject(new Error(`granary ${args[0]} exited: ${log}`))),
   ]);
   const ready: Ready & { listen: string } = JSON.parse(line);
   stopped.delete(ready.listen);
-  return { ...(ready as Ready), stop: () => (stopped.add(ready.listen), terminate(), exited) };
+  function stop(signal: NodeJS.Signals = 'SIGTERM') {
+    stopped.add(ready.listen);
+    child.kill(signal);
+    return exited;
+  }
+  return { ...(ready as Ready), stop };
 }
 
 /** Returns the path of a connectors file with which a node accepts the template checkout. */
@@ -43,28 +48,49 @@ async function allowMockBank(dir: string) {
   return `${dir}/connectors.yaml`;
 }
 
-/** Starts a node with access control, which a demo lacks. Its client and CLI have the admin role. */
-export async function startSecured(...flags: string[]) {
+/** Returns each node's addresses and, for a cluster, the flags that form it. Its members need fixed ports. */
+async function memberFlags(count: number) {
+  const listen = (addresses: string[]) =>
+    ['--listen', '--listen-peer', '--listen-gossip'].flatMap((flag, i) => [flag, addresses[i]]);
+  if (count === 1) return [listen(Array(3).fill('127.0.0.1:0'))];
+  const servers = Array.from({ length: 3 * count }, () => createServer().listen(0, '127.0.0.1'));
+  await Promise.all(servers.map((server) => once(server, 'listening')));
+  const free = servers.map((server) => `127.0.0.1:${(server.address() as AddressInfo).port}`);
+  await Promise.all(servers.map((server) => once(server.close(), 'close')));
+  // Without a supervisor, a node that is killed stays down.
+  const common = ['--bootstrap-expect', String(count), '--join', free[2], '--supervise=false'];
+  return Array.from({ length: count }, (_, i) => [...listen(free.slice(3 * i)), ...common]);
+}
+
+/** Starts nodes with access control, which a demo lacks. The client and CLI have the admin role. */
+export async function startMembers(count: number, ...flags: string[]) {
   const dir = await mkdtemp(`${tmpdir()}/granary-console-`);
   const certs = ['--certs-dir', `${dir}/certs`];
   await granary('cert', 'init', certs[1]);
-  const listen = ['--listen', '--listen-peer', '--listen-gossip'].flatMap((flag) => [flag, '127.0.0.1:0']);
-  const connectors = ['--connectors', await allowMockBank(dir)];
-  const options = ['--data-dir', `${dir}/data`, ...listen, '--shards', '1', ...certs, ...connectors, ...flags];
-  const node = await start<{ listen: string }>('start', ...options);
-  const cli = (...args: string[]) => granary(...args, '--target', node.listen, ...certs);
+  const options = ['--shards', '1', ...certs, '--connectors', await allowMockBank(dir), ...flags];
+  const nodes = await Promise.all(
+    (await memberFlags(count)).map((own, i) =>
+      start<{ listen: string }>('start', '--data-dir', `${dir}/data${i}`, ...options, ...own),
+    ),
+  );
+  const cli = (...args: string[]) => granary(...args, '--target', nodes[0].listen, ...certs);
   const createKey = async (name: string, ...roles: string[]) =>
     (await cli('auth', 'key', 'create', name, ...roles.flatMap((role) => ['--role', role]))).trim();
   const extraHTTPHeaders = { Authorization: `Bearer ${await createKey('root', 'admin')}` };
   const admin = await request.newContext({ extraHTTPHeaders, ignoreHTTPSErrors: true, timeout: 0 });
-  const client = new Client(`https://${node.listen}`, admin);
+  const members = nodes.map((node) => {
+    const client = new Client(`https://${node.listen}`, admin);
+    return { ...node, client, ui: `${client.origin}/ui/` };
+  });
   async function stop() {
     await admin.dispose();
-    await node.stop();
+    await Promise.all(nodes.map((node) => node.stop()));
     await rm(dir, { recursive: true });
   }
-  return { ui: `${client.origin}/ui/`, client, cli, createKey, stop };
+  return { ui: members[0].ui, client: members[0].client, members, cli, createKey, stop };
 }
+
+export const startSecured = (...flags: string[]) => startMembers(1, ...flags);
 
 export type Secured = Awaited<ReturnType<typeof startSecured>>;
 

@@ -5,7 +5,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import Provider, { type Configuration } from 'oidc-provider';
-import { startSecured } from './granary';
+import { startMembers } from './granary';
 import { markup } from './seed';
 
 export const clientId = 'console';
@@ -16,20 +16,21 @@ export interface Setup {
   /** The audience of JWT access tokens, which carry the groups. By default they are opaque, and userinfo has these. */
   api?: string;
   audience?: string;
+  nodes?: number;
 }
 
 /** The claims of every account, and the lifetime of new tokens. A test may change them at any time. */
 const newAccount = () => ({ name: `Zoë ${markup}`, groups: ['Fraud Analysts'], disabled: false, seconds: 3600 });
 
-function configure({ secret, api }: Setup, ui: string, account: ReturnType<typeof newAccount>): Configuration {
+function configure({ secret, api }: Setup, uis: string[], account: ReturnType<typeof newAccount>): Configuration {
   return {
     clients: [
       {
         client_id: clientId,
         ...(secret ? { client_secret: secret } : { token_endpoint_auth_method: 'none' }),
         grant_types: ['authorization_code', 'refresh_token'],
-        redirect_uris: [ui],
-        post_logout_redirect_uris: [ui],
+        redirect_uris: uis,
+        post_logout_redirect_uris: uis,
       },
     ],
     claims: { openid: ['sub'], profile: ['name'], groups: ['groups'] },
@@ -66,10 +67,12 @@ export async function startSingleSignOn(setup: Setup) {
     'console-scopes': 'openid profile groups offline_access',
     ...(setup.secret && { 'secret-file': `${dir}/secret` }),
   };
-  const node = await startSecured(...Object.entries(flags).map(([name, value]) => `--oidc-${name}=${value}`));
+  const options = Object.entries(flags).map(([name, value]) => `--oidc-${name}=${value}`);
+  const node = await startMembers(setup.nodes ?? 1, ...options);
+  const uis = node.members.map(({ ui }) => ui);
 
   const account = newAccount();
-  const provider = new Provider(issuer, configure(setup, node.ui, account));
+  const provider = new Provider(issuer, configure(setup, uis, account));
   const requests: Record<string, unknown>[] = [];
   provider.use(async (context, next) => {
     await next();
