@@ -179,8 +179,11 @@ func (p backtestPrinter) printThresholds(m *appv1.BacktestModel) error {
 		name := strings.Join(append([]string{fmt.Sprint(t.Probability)}, t.Outcomes...), " ")
 		rows = append(rows, slices.Concat([]string{name}, p.cells(t.Events, t.Events), p.moneyCells(t.Events)))
 	}
-	return p.titled("stopping every event with "+m.Name+" from a threshold on, without lists or rules", rows,
-		[]string{"THRESHOLD"}, p.countTitles(), p.moneyTitles("MONEY CAUGHT", "MONEY REFUSED"))
+	title := "stopping every event with " + m.Name + " from a threshold on, without lists or rules"
+	if unscored := p.Tested.Events - m.Scored; unscored > 0 {
+		title += "; this leaves out " + cli.Plural(unscored, "event") + " without a score"
+	}
+	return p.titled(title, rows, []string{"THRESHOLD"}, p.countTitles(), p.moneyTitles("MONEY CAUGHT", "MONEY REFUSED"))
 }
 
 func (p backtestPrinter) printSummary() {

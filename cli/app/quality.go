@@ -70,6 +70,14 @@ func modelTable(models []*appv1.ModelStats) [][]string {
 	return rows
 }
 
+// scoredEvents includes the immature days, which the overall period leaves out.
+func scoredEvents(m *appv1.ModelStats) (n int64) {
+	for _, p := range m.Periods {
+		n += p.Decisions
+	}
+	return n
+}
+
 // coverageFigures says which events the rows of [modelTable] leave out or weight, and why a row has no figures.
 func coverageFigures(models []*appv1.ModelStats) (figures []cli.Figure) {
 	for _, m := range models {
@@ -77,6 +85,11 @@ func coverageFigures(models []*appv1.ModelStats) (figures []cli.Figure) {
 		if p.GetImmature() {
 			figures = append(figures, cli.Figure{"immature", fmt.Sprintf("%s on %s: too early to measure, because every day "+
 				"may still get labels", m.Model, m.Label)})
+		}
+		if scored := scoredEvents(m); scored > p.GetDecisions() {
+			figures = append(figures, cli.Figure{"immature", fmt.Sprintf("%s on %s: the figures cover %s of %s decisions, "+
+				"because the days after %s may still get labels", m.Model, m.Label, cli.Count(p.Decisions), cli.Count(scored),
+				p.LastDay)})
 		}
 		if p.GetLeftOut()+p.GetHeldOut() == 0 || m.Label == "" {
 			continue

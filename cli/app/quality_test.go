@@ -20,3 +20,14 @@ func TestSummaryNamesOnlyDriftThatMatters(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestSummarySaysThatItLeavesOutImmatureDays(t *testing.T) {
+	mature := &appv1.Period{Decisions: 1378, LastDay: "2026-03-01"}
+	got := coverageFigures([]*appv1.ModelStats{{Model: "risk", Label: "fraud", Overall: mature,
+		Periods: []*appv1.Period{mature, {Decisions: 347, Immature: true}}}})
+	want := "risk on fraud: the figures cover 1,378 of 1,725 decisions, because the days after 2026-03-01 may still " +
+		"get labels"
+	if len(got) != 2 || got[1][1] != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

@@ -277,11 +277,32 @@ func TestThresholdsCountMoney(t *testing.T) {
 			Result{Row: row, Decision: &appv1.Decision{Outcome: "approve", Scores: []*appv1.Score{{Value: &score}}}})
 	}
 	var got string
-	for _, threshold := range reportOf(t, Query{App: a, Event: e}, results).Models[0].Thresholds[4:7] {
+	for _, threshold := range reportOf(t, Query{App: a, Event: e}, results).Models[0].Thresholds[5:8] {
 		money := threshold.Events.Money[0]
 		got += fmt.Sprintln(threshold.Probability, threshold.Outcomes, money.Positive, money.Negative)
 	}
 	if want := "0.2 [] 4 3\n0.25 [review] 4 2\n0.3 [] 4 0\n"; got != want {
 		t.Errorf("got %swant %s", got, want)
+	}
+}
+
+func TestThresholdZeroCountsOnlyScoredEvents(t *testing.T) {
+	for _, rule := range []string{"own >= 0.25", "own >= 0"} {
+		a := draft(t, compared+"      - {name: likely, when: "+rule+", then: review}\nmodels: {own: {learn: fraud}}")
+		e := a.Event("pay")
+		var results []Result
+		for _, score := range []*float64{nil, new(0.0), new(0.95)} {
+			row := &training.Row{Labels: []*pb.Label{{Value: true}}}
+			row.Reset(e, e.Read(`{"value":1}`))
+			results = append(results,
+				Result{Row: row, Decision: &appv1.Decision{Outcome: "approve", Scores: []*appv1.Score{{Value: score}}}})
+		}
+		var got string
+		for _, threshold := range reportOf(t, Query{App: a, Event: e}, results).Models[0].Thresholds[:2] {
+			got += fmt.Sprintln(threshold.Probability, threshold.Events.Positive)
+		}
+		if want := "0 2\n0.01 1\n"; got != want {
+			t.Errorf("with %s, got %swant %s", rule, got, want)
+		}
 	}
 }

@@ -98,7 +98,7 @@ func newReporter(ctx context.Context, q Query, p pass, out Output) *reporter {
 		model := &appv1.BacktestModel{Name: m.Name, Source: source, Measured: &appv1.Tally{}}
 		sigmoid := q.Models[m.Digest].GetTransform() == treesv1.Transform_TRANSFORM_SIGMOID
 		if m.Label == "" && sigmoid || m.Label != "" && m.Label == r.report.Label {
-			model.Thresholds = Thresholds(d, m.Name)
+			model.Thresholds = withTotal(Thresholds(d, m.Name))
 		}
 		r.report.Models = append(r.report.Models, model)
 	}

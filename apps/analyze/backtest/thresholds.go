@@ -26,6 +26,15 @@ func thresholdOf(r *appv1.RuleSpec, model string) (float64, bool) {
 	return p, err == nil
 }
 
+// withTotal makes the thresholds start at 0, which counts all scored events. The others are shares of those, and not of
+// the tested events, because a learnt model scores nothing before its first training.
+func withTotal(thresholds []*appv1.BacktestThreshold) []*appv1.BacktestThreshold {
+	if thresholds[0].Probability == 0 {
+		return thresholds
+	}
+	return slices.Insert(thresholds, 0, &appv1.BacktestThreshold{Events: &appv1.Tally{}})
+}
+
 // Thresholds returns the round thresholds and those that the live rules set on a model, ascending and with no events.
 func Thresholds(d *plan.Decider, model string) (thresholds []*appv1.BacktestThreshold) {
 	probabilities, outcomes := slices.Clone(RoundThresholds), map[float64][]string{}

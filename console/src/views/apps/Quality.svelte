@@ -7,10 +7,21 @@
   import Time from '../../components/Time.svelte';
   import { decimal, integer, percent } from '../../lib/format';
   import type { Drift, ModelStats } from './stats';
+  import Trainings from './Trainings.svelte';
 
-  const { model, ranks }: { model: ModelStats; ranks: boolean } = $props();
-  const { overall, recent, trainer, periods = [], inputs = [] } = $derived(model);
+  interface Props {
+    app: string;
+    model: ModelStats;
+    ranks: boolean;
+    onchanged: () => void;
+  }
+  const { app, model, ranks, onchanged }: Props = $props();
+  const { overall, recent, trainer, history, periods = [], inputs = [] } = $derived(model);
   const measured = $derived(periods.filter((p) => p.auc !== undefined));
+  const total = (of: 'decisions' | 'positives') => periods.reduce((sum, p) => sum + Number(p[of] ?? 0), 0);
+  const trainTime = $derived(
+    history ? history.trainings?.find((t) => t.number === history.live)?.trainTime : trainer?.trainTime,
+  );
   const optional = (n?: number) => (n === undefined ? '–' : decimal(n));
   const tones: Record<string, string> = { moderate: 'warn', major: 'bad' };
 </script>
@@ -27,9 +38,17 @@
 <Panel title="Model {model.model} on {model.event}">
   {#snippet tools()}
     {#if model.shadow}<span class="badge muted">shadow</span>{/if}
+    {#if history && !history.live}
+      <span class="badge bad">off</span>
+    {:else if history?.pin}
+      <span class="badge muted">pinned</span>
+    {:else if history?.holdReason}
+      <span class="badge warn">held</span>
+    {/if}
     <span class="muted">
       {model.imported ? 'Imported' : 'Learnt'}{model.label ? `, measured by ${model.label}` : ''}
-      {#if trainer?.trainTime}· trained <Time at={trainer.trainTime} />{/if}
+      {#if history?.live}· training {history.live} is live{/if}
+      {#if trainTime}· trained <Time at={trainTime} />{/if}
     </span>
   {/snippet}
   {#if trainer && !trainer.trainings}
@@ -56,8 +75,8 @@
       <div>
         <dt>Scored</dt>
         <dd>
-          {integer(overall.decisions)}
-          <small>{integer(overall.positives)} true{overall.immature ? ' so far' : ''}</small>
+          {integer(total('decisions'))}
+          <small>{integer(total('positives'))} true{recent?.immature ? ' so far' : ''}</small>
         </dd>
       </div>
       <div>
@@ -69,7 +88,9 @@
       <p class="pad rule muted">It is too early to measure the model, because every day may still get labels.</p>
     {:else if recent?.immature}
       <p class="pad rule muted">
-        The days after {overall.lastDay} are not measured, because they may still get labels.
+        Average precision and AUC cover the {integer(overall.decisions)} events up to {overall.lastDay}, of which {integer(
+          overall.positives,
+        )} are true. The later days may still get labels.
       </p>
     {/if}
     {#if model.label && (overall.leftOut || overall.heldOut)}
@@ -95,6 +116,7 @@
       top={1}
     />
   {/if}
+  {#if history?.trainings}<Trainings {app} {history} onaccepted={onchanged} />{/if}
   {#if periods.length}
     <details class="rule">
       <summary class="pad">By {model.by}</summary>

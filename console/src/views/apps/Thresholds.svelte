@@ -1,10 +1,14 @@
 <!-- @component What stopping every event from a model's probability on would do. -->
 <script lang="ts">
   import Table from '../../components/Table.svelte';
+  import { count } from '../../lib/format';
   import { counted, type Report, sums, type Threshold } from './backtest';
   import Share from './Share.svelte';
 
   const { report, model, rows }: { report: Report; model: string; rows: Threshold[] } = $props();
+  /** The first threshold is 0. */
+  const scored = $derived(rows[0].events);
+  const unscored = $derived(Number(report.tested?.events) - Number(scored?.events ?? 0));
   const parts = $derived(
     report.label
       ? ([
@@ -34,10 +38,15 @@
         </td>
         {#each parts as [part] (part)}
           {const { n, mark } = $derived(counted(events, part))}
-          <td class="number">{mark}<Share {n} of={counted(report.tested, part).n} /></td>
+          <td class="number">{mark}<Share {n} of={counted(scored, part).n} /></td>
           {#if report.amountField}<td class="number">{sums(report, events, part)}</td>{/if}
         {/each}
       </tr>
     {/snippet}
   </Table>
+  {#if unscored}
+    <p class="pad rule muted">
+      The table leaves out {count(unscored, 'event')} without a score, such as those before the first training.
+    </p>
+  {/if}
 </details>

@@ -50,6 +50,24 @@ export interface Period {
   drift?: Drift;
 }
 
+export interface Training {
+  number: number;
+  trainTime: string;
+  positiveRate?: number;
+  stopShare?: number;
+  held?: boolean;
+}
+
+export interface ModelHistory {
+  name: string;
+  trainings?: Training[];
+  /** Unset while the model is off. */
+  live?: number;
+  baseline?: number;
+  pin?: number;
+  holdReason?: string;
+}
+
 export interface ModelStats {
   model: string;
   event: string;
@@ -63,6 +81,7 @@ export interface ModelStats {
   trainer?: { trainTime?: string } & Partial<
     Record<'trainings' | 'positives' | 'negatives' | 'minPositives' | 'minNegatives' | 'waiting', Int64>
   >;
+  history?: ModelHistory;
   inputs?: { input: string; importance?: number; drift?: Drift }[];
 }
 

@@ -6,6 +6,7 @@
   import { Resource } from '../../lib/resource.svelte';
   import { may } from '../../lib/roles';
   import { param } from '../../lib/router';
+  import Held from '../apps/Held.svelte';
   import Quality from '../apps/Quality.svelte';
   import type { Stats } from '../apps/stats';
   import Unavailable from '../apps/Unavailable.svelte';
@@ -49,8 +50,14 @@
     <Load from={stats}>
       {#snippet children({ models = [] })}
         <Unavailable stats={stats.value} />
+        <Held app={name} {models} />
         {#each models as model, i (i)}
-          <Quality {model} ranks={rankings.some((r) => model.event === `${r.name}_shown`)} />
+          <Quality
+            app={name}
+            onchanged={stats.reload}
+            {model}
+            ranks={rankings.some((r) => model.event === `${r.name}_shown`)}
+          />
         {:else}
           <p class="notice muted">No model of {name} scores an event.</p>
         {/each}
