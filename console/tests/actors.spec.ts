@@ -46,7 +46,7 @@ test('an actor is called, and shows its state, calls and failures', async ({
   await apply(secured.client, name);
   await signIn(`admin:app/${name}`);
   await page.goto(url('app', { name, tab: 'actors' }));
-  await expect(panel(page, 'Script counter.star').locator('pre')).toHaveText(script);
+  await expect(panel(page, 'Script counter.star').getByRole('listitem')).toHaveText(script.trimEnd().split('\n'));
   await page.getByLabel('Key', { exact: true }).fill(markup);
   await button(page, 'Open').click();
   const [state, form, calls] = ['State', 'Call a method', 'Calls'].map((title) => panel(page, title));
@@ -155,7 +155,7 @@ test('the editor applies a script, and a rollback restores it', async ({ page, s
   expect(await answer()).toBe('3');
 
   await page.getByLabel('File in YAML').fill(`${appFile(name)}  other: {file: other.star}\n`);
-  await expect(panel(page, 'File')).toContainText('it was not sent');
+  await expect(panel(page, 'File')).toContainText('Enter the text of other.star below');
   await page.getByLabel('other.star in Starlark').fill(answering(4));
   await confirm('Apply', 4);
   expect(await answer()).toBe('3');

@@ -1,6 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import type { Page } from '@playwright/test';
-import { analystTest as test, button, expect, expectPresentable, url } from './fixtures';
+import { analystTest as test, button, expect, expectPresentable, panel, url } from './fixtures';
+import { exec } from './granary';
 import { markup } from './seed';
 import { seedApp } from './seed-app';
 
@@ -15,7 +16,24 @@ const templates = readdirSync(examples, { recursive: true, encoding: 'utf8' })
 const editor = (page: Page) => page.getByRole('textbox', { name: 'File in YAML' });
 const choose = (page: Page, name: string) => page.getByLabel('Template').selectOption(name);
 
-test('each template can be created, and keeps its own draft', async ({ page, signIn }) => {
+/** Runs each example of the app's overview as its text says. The calls of an actor may depend on each other. */
+async function runExamples(page: Page, env: NodeJS.ProcessEnv) {
+  const connect = panel(page, /Send an event|Call an actor/);
+  await expect(connect).toBeVisible();
+  const [first, ...others] = await connect.getByRole('option').allTextContents();
+  for (const title of [first, ...others.filter((title) => !title.includes('.'))]) {
+    await connect.getByLabel('Example').selectOption(title);
+    // The test's node has its own certificate authority.
+    const command = `${await connect.locator('pre').textContent()} --insecure -w ' %{http_code}'`;
+    expect.soft((await exec('sh', ['-c', command], { env })).stdout, command).toMatch(/ 200$/);
+  }
+}
+
+test('each template can be created, keeps its own draft and has working examples', async ({
+  page,
+  secured,
+  signIn,
+}) => {
   await signIn('admin');
   await page.goto(url('new-app', { template: markup }));
   await expect(editor(page)).toHaveValue(source('card-fraud'));
@@ -34,8 +52,15 @@ test('each template can be created, and keeps its own draft', async ({ page, sig
     await button(page, 'Create…').click();
     await page.getByRole('dialog').getByRole('button', { name: 'Create', exact: true }).click();
     await expect(page).toHaveURL(new RegExp(`app\\?name=from-${name}$`));
+    const token = await secured.createKey(name, `publish:app/from-${name}`);
+    await runExamples(page, { PATH: process.env.PATH, GRANARY_TOKEN: token });
+    if (name === 'stripe') await expectPresentable(page, 'new-app-example');
     await page.goBack();
   }
+
+  await editor(page).fill(edited(templates.at(-1)!));
+  await expect(panel(page, 'File')).toContainText('already exists; choose another name');
+  await expect(button(page, 'Create…')).toBeDisabled();
 });
 
 test('an analyst is not offered a new app', async ({ page, secured, signIn }) => {

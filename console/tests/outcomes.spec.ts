@@ -95,9 +95,9 @@ test('days without decisions count as zero, and old history stays visible', () =
   expect(arrange(stats, 2, Date.parse('2020-01-03')).total).toBe(7);
 });
 
-test('the console opens on the cluster, and with an app on outcomes that survive an edit', async ({ page, node }) => {
+test('the console opens on the apps, and with an app on outcomes that survive an edit', async ({ page, node }) => {
   await page.goto('./');
-  await expect(page).toHaveURL(/ui\/cluster$/);
+  await expect(page.getByText('There are no apps yet. Choose New app')).toBeVisible();
   await apply(node, file);
   await page.getByRole('link', { name: 'Granary', exact: true }).click();
   await expect(page.getByText('No decision of shop has been counted')).toBeVisible();

@@ -83,7 +83,16 @@ export interface RankSpec {
 
 export interface Spec {
   edition?: number;
-  events?: { name: string; fields?: Field[]; id?: string; time?: string; implicit?: boolean; shownBy?: string }[];
+  events?: {
+    name: string;
+    fields?: Field[];
+    id?: string;
+    time?: string;
+    implicit?: boolean;
+    shownBy?: string;
+    parent?: string;
+  }[];
+  sources?: { name: string }[];
   entities?: EntitySpec[];
   labels?: {
     name: string;

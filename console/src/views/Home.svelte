@@ -1,17 +1,28 @@
 <!-- @component Opens the outcomes if the caller can read an app that decides, and otherwise the apps or the cluster. -->
 <script lang="ts">
+  import { call } from '../lib/api';
   import { readableApps } from '../lib/apps';
+  import { listKinds } from '../lib/kinds';
   import { may } from '../lib/roles';
   import { go } from '../lib/router';
 
   /** The cluster is the view to see when apps cannot be listed. */
   const timeoutMillis = 5000;
 
+  /** Reports whether no kind but Granary's helpers has a grain, so that the next step is an app. */
+  async function isUnused(signal: AbortSignal) {
+    const kinds = (await listKinds(signal)).filter(({ name }) => !name.startsWith('granary.'));
+    const list = (kind: string) => call<{ grains?: unknown[] }>('GrainService/List', { kind, pageSize: 1 }, signal);
+    return (await Promise.all(kinds.map(({ name }) => list(name)))).every(({ grains }) => !grains?.length);
+  }
+
   async function choose() {
     if (location.search) return `cluster${location.search}`; // a link of an earlier release
-    const apps = await readableApps(AbortSignal.timeout(timeoutMillis)).catch(() => []);
-    if (apps.some((app) => app.active.spec?.decide)) return 'outcomes';
-    return apps.length || !may('monitor') ? 'apps' : 'cluster';
+    const signal = AbortSignal.timeout(timeoutMillis);
+    const apps = await readableApps(signal).catch(() => undefined);
+    if (apps?.some((app) => app.active.spec?.decide)) return 'outcomes';
+    if (apps?.length || !may('monitor')) return 'apps';
+    return apps && may('read') && (await isUnused(signal).catch(() => false)) ? 'apps' : 'cluster';
   }
 
   $effect(() => {

@@ -14,12 +14,12 @@
   import Summary from '../actor/Summary.svelte';
   import Lookup from '../entity/Lookup.svelte';
   import Backtest from './Backtest.svelte';
+  import Connect from './Connect.svelte';
   import Editor from './Editor.svelte';
   import Lists from './Lists.svelte';
   import Overview from './Overview.svelte';
   import RankedList from './RankedList.svelte';
-  import { scriptsOf } from './scripts';
-  import { appVersions, type Change, checkApp, type Checked, withLF } from './subject';
+  import { appRevision, appVersions, type Change, checkApp, type Checked } from './subject';
   import Versions from './Versions.svelte';
 
   const name = param('name'); // the shell creates the view again for another name
@@ -65,8 +65,8 @@
     {#if !active}
       <p class="notice muted">The app is being deleted.</p>
     {:else}
-      {const { number, source, spec: newestSpec } = $derived(pending ?? active)}
-      {const newest = $derived({ version: number, source: withLF(source ?? ''), scripts: scriptsOf(newestSpec) })}
+      {const { source } = $derived(pending ?? active)}
+      {const newest = $derived(appRevision(pending ?? active))}
       {const spec = $derived(active.spec ?? {})}
       {#if pending && backfill}
         <Panel title="Backfill of version {pending.number}">
@@ -90,23 +90,17 @@
         <Actors app={name} {actors} readable={source !== undefined} />
       {:else if source === undefined}
         <p class="notice warn">Your roles only let you send events. This page needs the role read:app/{name}.</p>
+        <Connect app={name} {spec} />
       {:else if tab === 'edit'}
-        {#snippet backtest(text: string, checked?: Checked)}
-          <Backtest
-            app={name}
-            {spec}
-            source={text}
-            events={decidedEvents(spec, checked?.changes)}
-            valid={!checked?.errors.length}
-          />
-        {/snippet}
-        <Editor
-          name="app/{name}"
-          {newest}
-          {check}
-          onapplied={app.reload}
-          children={onlyActors ? undefined : backtest}
-        />
+        <Editor name="app/{name}" {newest} {check} onapplied={app.reload}>
+          {#snippet children(text, checked)}
+            {const events = $derived(decidedEvents(spec, checked?.changes))}
+            <!-- Without the role to check it, only the text shows that an edit adds the first decisions. -->
+            {#if events.length || (spec.events && /^decide:/m.test(text))}
+              <Backtest app={name} {active} source={text} {events} valid={!checked?.errors.length} />
+            {/if}
+          {/snippet}
+        </Editor>
       {:else if tab === 'versions'}
         <Versions
           versions={appVersions(status)}
@@ -128,7 +122,7 @@
       {:else}
         {#if actors}<Summary app={status} {actors} />{/if}
         <Requests app={status} />
-        {#if !onlyActors}<Overview {name} {active} />{/if}
+        {#if onlyActors}<Connect app={name} {spec} />{:else}<Overview {name} {active} />{/if}
       {/if}
     {/if}
   {/snippet}

@@ -11,6 +11,12 @@
 
   const list = new Resource((signal) => callApps<{ apps?: App[] }>('ListApps', {}, signal), { every: 5 });
   const names = (all: { name: string }[] = []) => all.map(({ name }) => name).join(', ') || '–';
+  const empty = $derived.by(() => {
+    const next = mayOnSomeApp('admin')
+      ? 'Choose New app to start from a template, or run granary app apply FILE.'
+      : 'Ask an admin to create one, or for a role such as read:app/NAME.';
+    return `${may('read') ? 'There are no apps yet.' : 'There is no app for which you have a role.'} ${next}`;
+  });
 </script>
 
 <h1>Rules and apps</h1>
@@ -20,7 +26,7 @@
   {/snippet}
   <Load from={list}>
     {#snippet children({ apps = [] })}
-      <Table stacked rows={apps} key={(app) => app.name} empty="There is no app for which you have a role.">
+      <Table stacked rows={apps} key={(app) => app.name} {empty}>
         {#snippet head()}<th>App</th><th>Version</th><th>Decides on</th><th>Ranks</th><th>Entities</th><th>
             Actors
           </th><th>Applied</th>{/snippet}

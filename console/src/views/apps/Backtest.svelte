@@ -1,29 +1,40 @@
+<!-- @component Runs a backtest, and shows its report for as long as its period, event and active version apply. -->
+<script lang="ts" module>
+  /** The last backtest outlives the view, so that it is still there after a visit to one of its examples. */
+  let last = $state.raw<{ basis: string; event: string; days: number; source: string; report: Report }>();
+</script>
+
 <script lang="ts">
-  import { onDestroy } from 'svelte';
+  import { onDestroy, untrack } from 'svelte';
   import Panel from '../../components/Panel.svelte';
   import Problem from '../../components/Problem.svelte';
-  import { callApps, type Spec } from '../../lib/apps';
+  import { type AppVersion, callApps } from '../../lib/apps';
   import { count } from '../../lib/format';
   import { Action } from '../../lib/resource.svelte';
+  import { session } from '../../lib/session.svelte';
   import { backtest, defaultPeriod, periods, type Progress, type Report } from './backtest';
   import BacktestReport from './BacktestReport.svelte';
   import { periodStart } from './daily';
   import type { Stats } from './stats';
 
-  /** The events are those on which the source decides. */
-  const {
-    app,
-    spec,
-    source,
-    events,
-    valid,
-  }: { app: string; spec: Spec; source: string; events: string[]; valid: boolean } = $props();
+  interface Props {
+    app: string;
+    active: AppVersion;
+    source: string;
+    /** Those on which the source decides. */
+    events: string[];
+    valid: boolean;
+  }
+  const { app, active, source, events, valid }: Props = $props();
   const action = new Action();
-  let event = $state<string>();
-  let chosenDays = $state<number>();
-  const days = $derived(chosenDays ?? defaultPeriod(spec, event ?? events[0]));
+  const basis = $derived(JSON.stringify([session.principal, app, active.number, active.applyTime]));
+  const resumed = untrack(() => (last?.basis === basis ? last : undefined));
+  let chosenEvent = $state(resumed?.event);
+  let chosenDays = $state(resumed?.days);
+  const event = $derived(events.find((name) => name === chosenEvent) ?? events[0]);
+  const days = $derived(chosenDays ?? defaultPeriod(active.spec ?? {}, event));
+  const result = $derived(last?.basis === basis && last.event === event && last.days === days ? last : undefined);
   let progress = $state.raw<Progress>({});
-  let result = $state.raw<{ source: string; report: Report }>();
   let running = $state.raw<AbortController>();
   let canceled = $state(false);
 
@@ -35,12 +46,13 @@
   }
 
   async function run() {
+    const asked = { basis, event, days, source };
     const message = { source, event: events.length > 1 ? event : undefined };
     const { signal } = (running = new AbortController());
-    [progress, result, canceled] = [{}, undefined, false];
+    [progress, last, canceled] = [{}, undefined, false];
     try {
-      const from = await start(message.event ?? events[0], days, signal);
-      result = { source: message.source, report: await backtest({ ...message, from }, signal, (p) => (progress = p)) };
+      const from = await start(event, days, signal);
+      last = { ...asked, report: await backtest({ ...message, from }, signal, (p) => (progress = p)) };
     } catch (error) {
       if (!signal.aborted) throw error;
       canceled = true;
@@ -52,11 +64,11 @@
 <Panel title="Backtest">
   {#snippet tools()}
     {#if events.length > 1}
-      <select aria-label="Event" bind:value={event}>
+      <select aria-label="Event" disabled={action.busy} bind:value={() => event, (chosen) => (chosenEvent = chosen)}>
         {#each events as name (name)}<option>{name}</option>{/each}
       </select>
     {/if}
-    <select aria-label="Period" bind:value={() => days, (chosen) => (chosenDays = chosen)}>
+    <select aria-label="Period" disabled={action.busy} bind:value={() => days, (chosen) => (chosenDays = chosen)}>
       {#each Object.entries(periods) as [title, value] (title)}<option {value}>{title}</option>{/each}
     </select>
     <button

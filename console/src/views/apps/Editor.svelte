@@ -3,17 +3,19 @@
   import { type Snippet, untrack } from 'svelte';
   import Confirm from '../../components/Confirm.svelte';
   import Copy from '../../components/Copy.svelte';
+  import Listing from '../../components/Listing.svelte';
   import Panel from '../../components/Panel.svelte';
   import Problem from '../../components/Problem.svelte';
   import { pause, Resource } from '../../lib/resource.svelte';
   import { may } from '../../lib/roles';
+  import Authorship from './Authorship.svelte';
   import Code from './Code.svelte';
   import { Draft } from './draft.svelte';
   import FileDiff from './FileDiff.svelte';
   import Outdated from './Outdated.svelte';
   import Proposal from './Proposal.svelte';
-  import { errorsIn, scriptPaths } from './scripts';
-  import { type Check, type Checked, type File, type Result, type Revision, withLF } from './subject';
+  import { errorsIn, isUnsentScript, scriptPaths } from './scripts';
+  import { type Check, type Checked, type File, type Note, type Result, type Revision, withLF } from './subject';
 
   interface Props {
     /** Identifies the draft. That of an app is "app/NAME", as in its roles. */
@@ -31,41 +33,31 @@
   const draft = $derived(new Draft(name));
   const version = $derived(newest?.version);
   const live = $derived(newest ?? template);
-  const text = $derived(draft.edit?.text ?? live.source);
+  const liveText = (path: string) => (path ? withLF(live.scripts?.[path] ?? '') : live.source);
+  const text = $derived(draft.edits.get('')?.text ?? live.source);
+  const scriptText = (path: string) => draft.edits.get(path)?.text ?? live.scripts?.[path];
+  const paths = $derived(scriptPaths({ source: text, scripts: live.scripts }, scriptText));
+  const unused = $derived([...draft.edits].filter(([path]) => path && !paths.includes(path)));
 
-  // An edit of a script can load another file. The drafts are read from storage, because they depend on the paths.
-  let edits = $state(0);
-  const textOf = (path: string) => new Draft(`${name} ${path}`).edit?.text ?? live.scripts?.[path];
   // The app is polled, so what must not change with each poll passes through a string.
-  const paths = $derived.by(() => {
-    void edits;
-    return JSON.stringify(scriptPaths({ source: text, scripts: live.scripts }, textOf));
-  });
-  const scriptDrafts = $derived(
-    (JSON.parse(paths) as string[]).map((path) => ({ path, draft: new Draft(`${name} ${path}`) })),
-  );
-  const scripts = $derived(scriptDrafts.map((s) => ({ ...s, live: withLF(live.scripts?.[s.path] ?? '') })));
-  const parts = $derived([{ path: '', draft, live: live.source }, ...scripts]);
   // A new script is left out until it has a text, so a renamed path cannot empty an actor's script unnoticed.
   const fileText = $derived.by(() => {
-    const texts = scripts.map(({ path, draft }) => [path, draft.edit?.text ?? live.scripts?.[path]]);
+    const texts = paths.map((path) => [path, scriptText(path)]);
     return JSON.stringify({ source: text, scripts: texts.length ? Object.fromEntries(texts) : undefined });
   });
   const file: File = $derived(JSON.parse(fileText));
 
-  const edited = $derived(parts.some(({ draft }) => draft.edit));
-  const outdated = $derived(parts.filter(({ draft, live }) => newest && draft.edit && draft.edit.base !== live));
+  const used = $derived([...draft.edits].filter(([path]) => !path || paths.includes(path)));
+  const outdated = $derived(used.filter(([path, { base }]) => newest && base !== liveText(path)));
   $effect.pre(() => {
-    for (const { draft, live } of parts) if (draft.edit?.text === live) draft.discard();
+    for (const [path, { text }] of used) if (text === liveText(path)) draft.remove(path);
   });
-  function edit({ draft, live }: { draft: Draft; live: string }, text: string) {
-    draft.set(text, draft.edit && newest ? draft.edit.base : live);
-    edits++;
+  function edit(path: string, text: string) {
+    const base = newest && draft.edits.get(path)?.base;
+    draft.set(path, { text, base: base ?? liveText(path) });
   }
-  function discard() {
-    parts.forEach(({ draft }) => draft.discard());
-    edits++;
-  }
+  /** The newest version that the user has opened, merged or applied. */
+  let known = $state(untrack(() => version ?? 0));
 
   const scope = $derived(name === 'policy' ? 'granary.policy' : name);
   const denied = $derived(newest && !may('admin', scope));
@@ -80,24 +72,49 @@
     { keep: true },
   );
   const current = $derived(checked.value?.file === file && checked.value.version === version);
+  // The node refuses a file that names a script without a text. The editor asks for that text instead.
+  const empty = $derived(paths.filter((path) => scriptText(path) === undefined));
+  const asksForScript = (error: Note) => empty.length > 0 && isUnsentScript(error);
+  const errors = $derived(checked.value?.errors.filter((error) => !asksForScript(error)) ?? []);
+  const incomplete = $derived(checked.value?.errors.some(asksForScript));
   let discarding = $state(false);
 
   // The dialog can be closed while it applies, so the text may have changed again.
   function applied(result: Result, sent: File) {
-    if (JSON.stringify(sent) === fileText) discard();
+    if (JSON.stringify(sent) === fileText) draft.discard();
+    known = Number(result.version);
     onapplied(result);
   }
 </script>
 
-{#each outdated as { path, draft, live } (path)}
-  <Outdated title="Version {version} {path ? `changed ${path}` : 'was applied'} after you began" {draft} {live} />
-{/each}
-{#if parts.some(({ draft }) => !draft.stored)}
+{#if newest}
+  {#each outdated as [path, edit] (path)}
+    {const live = $derived(liveText(path))}
+    <Outdated
+      {newest}
+      {path}
+      {edit}
+      {live}
+      onresolved={(text) => {
+        known = newest.version;
+        draft.set(path, { text, base: live });
+      }}
+    />
+  {:else}
+    {#if newest.version > known}
+      <div class="notice" role="status">
+        <p>The editor now has the changes of version {version}, which is new since you opened it.</p>
+        <Authorship {...newest} />
+      </div>
+    {/if}
+  {/each}
+{/if}
+{#if draft.unstored.size}
   <p class="notice warn" role="alert">The browser cannot store this draft. Copy it before you leave the page.</p>
 {/if}
 {#if denied}
   <p class="notice muted">
-    {#if children}You can edit and backtest this file.{/if} Applying it needs the role admin:{scope}.
+    You can edit this file, but applying it needs the role admin:{scope}.
   </p>
 {:else}
   <Problem error={checked.error} retry={checked.reload} />
@@ -106,13 +123,14 @@
   <div class="stack">
     <Panel title="File">
       {#snippet tools()}
-        {#if current}
-          {const valid = $derived(!checked.value?.errors.length)}
-          <span class={['badge', valid ? 'good' : 'bad']}>{valid ? 'valid' : 'invalid'}</span>
+        {#if current && errors.length}
+          <span class="badge bad">invalid</span>
+        {:else if current}
+          <span class={['badge', incomplete ? 'warn' : 'good']}>{incomplete ? 'incomplete' : 'valid'}</span>
         {:else}
           <span class="badge muted">{denied || checked.error ? 'not checked' : 'checking'}</span>
         {/if}
-        {#if edited}
+        {#if draft.edits.size}
           <span class="badge warn">draft</span>
           <button class="small" onclick={() => (discarding = true)}>Discard draft…</button>
         {/if}
@@ -121,22 +139,30 @@
       <Code
         label="File in YAML"
         {text}
-        errors={checked.value?.errors ?? []}
+        {errors}
         warnings={checked.value?.warnings ?? []}
-        onedit={(text) => edit(parts[0], text)}
+        onedit={(text) => edit('', text)}
       />
+      {#if incomplete}<p class="pad rule warn" role="status">Enter the text of {empty.join(' and ')} below.</p>{/if}
     </Panel>
-    {#each scripts as script (script.path)}
-      {const text = $derived(script.draft.edit?.text ?? script.live)}
-      <Panel title="Script {script.path}">
+    {#each paths as path (path)}
+      {const text = $derived(withLF(scriptText(path) ?? ''))}
+      <Panel title="Script {path}">
         {#snippet tools()}<Copy small label="Copy" text={() => text} />{/snippet}
         <Code
-          label="{script.path} in Starlark"
+          label="{path} in Starlark"
           {text}
-          errors={errorsIn(script.path, checked.value?.errors)}
+          errors={errorsIn(path, errors)}
           warnings={[]}
-          onedit={(text) => edit(script, text)}
+          onedit={(text) => edit(path, text)}
         />
+      </Panel>
+    {/each}
+    {#each unused as [path, { text }] (path)}
+      <Panel title="Unused script {path}">
+        {#snippet tools()}<Copy small label="Copy" text={() => text} />{/snippet}
+        <p class="pad warn">The file no longer names this script, so your edit of it is discarded when you apply.</p>
+        <div class="rule"><Listing {text} /></div>
       </Panel>
     {/each}
   </div>
@@ -145,7 +171,7 @@
       {newest}
       {file}
       checked={checked.value}
-      ready={current && !outdated.length && (edited || !newest)}
+      ready={current && !outdated.length && (used.length > 0 || !newest)}
       verb={newest ? 'Apply' : 'Create'}
       onapplied={applied}
     />{/if}
@@ -153,7 +179,12 @@
 {@render children?.(text, checked.value)}
 
 {#if discarding}
-  <Confirm title="Discard your draft?" verb="Discard" act={async () => discard()} onclose={() => (discarding = false)}>
+  <Confirm
+    title="Discard your draft?"
+    verb="Discard"
+    act={async () => draft.discard()}
+    onclose={() => (discarding = false)}
+  >
     <p>Your changes have not been applied, and cannot be restored.</p>
   </Confirm>
 {/if}

@@ -5,10 +5,12 @@
   import { count } from '../../lib/format';
   import { Resource } from '../../lib/resource.svelte';
   import { amend, link, param } from '../../lib/router';
+  import Connect from './Connect.svelte';
   import Decisions from './Decisions.svelte';
   import Experiment from './Experiment.svelte';
   import Faults from './Faults.svelte';
   import Feeds from './Feeds.svelte';
+  import Held from './Held.svelte';
   import Progress from './Progress.svelte';
   import Quality from './Quality.svelte';
   import { streamReport } from './report';
@@ -36,6 +38,10 @@
     },
     { every: 15, pausePerLoad: 30 },
   );
+  const unused = $derived(
+    !stats.value?.decisions?.some((d) => d.total?.count) &&
+      !stats.value?.experiments?.some((e) => e.variants.some((v) => v.lists)),
+  );
   const version = $derived(param('version') || String(number));
 </script>
 
@@ -43,6 +49,8 @@
   {#snippet children({ decisions = [], models = [], unmatchedLabels = [], repeatedIds = [], faults, feeds, sources })}
     {const versions = $derived([...new Set(decisions.map((d) => String(d.version)))])}
     <Unavailable stats={stats.value} />
+    <Held app={name} {models} />
+    {#if unused}<Connect app={name} spec={active.spec ?? {}} />{/if}
     {#each unmatchedLabels as label (label.name)}
       <p class="notice warn">No event has arrived for {count(label.count, `${label.name} label`)}. Check their ids.</p>
     {/each}
@@ -85,7 +93,13 @@
     {#if sources}<Sources {sources} />{/if}
     {#if faults && !faults[0].raised}<Faults {faults} />{/if}
     {#each models as model, i (i)}
-      <Quality {model} ranks={rankings.some((r) => model.event === `${r.name}_shown`)} />
+      <Quality
+        app={name}
+        onchanged={stats.reload}
+        {model}
+        ranks={rankings.some((r) => model.event === `${r.name}_shown`)}
+      />
     {/each}
+    {#if !unused}<Connect app={name} spec={active.spec ?? {}} />{/if}
   {/snippet}
 </Load>

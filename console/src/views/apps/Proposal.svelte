@@ -3,6 +3,7 @@
   import Confirm from '../../components/Confirm.svelte';
   import Panel from '../../components/Panel.svelte';
   import { count } from '../../lib/format';
+  import Authorship from './Authorship.svelte';
   import FileDiff from './FileDiff.svelte';
   import { type Change, type Checked, discarding, type File, type Result, type Revision } from './subject';
 
@@ -22,14 +23,14 @@
   const tones: Record<string, string> = { add: 'good', change: 'warn', remove: 'bad' };
 
   // The dialog applies what the user has seen, even if another version arrives meanwhile.
-  let asked = $state.raw<Checked & { replaces: number; file: File }>();
-  const ask = () => enabled && (asked = { ...checked!, file, replaces: newest?.version ?? 0 });
+  let asked = $state.raw<Checked & { replaced?: Revision; file: File }>();
+  const ask = () => enabled && (asked = { ...checked!, file, replaced: newest });
 
   let message = $derived(defaultMessage);
 
   async function act() {
-    const { apply, replaces, file } = asked!;
-    const result = await apply!(replaces, message.trim());
+    const { apply, replaced, file } = asked!;
+    const result = await apply!(replaced?.version ?? 0, message.trim());
     message = defaultMessage;
     onapplied(result, file);
   }
@@ -57,10 +58,10 @@
 </Panel>
 
 {#if asked}
-  {const { replaces, changes = [], warnings = [], harms = [] } = $derived(asked)}
+  {const { replaced, changes = [], warnings = [], harms = [] } = $derived(asked)}
   {const [discarded, backfilled] = $derived([discarding(changes), changes.filter((c) => c.backfill)])}
   <Confirm
-    title="{verb} as version {replaces + 1}?"
+    title="{verb} as version {(replaced?.version ?? 0) + 1}?"
     verb={discarded.length ? 'Discard and apply' : verb}
     {act}
     onclose={() => (asked = undefined)}
@@ -74,12 +75,14 @@
     {#each harms as harm, i (i)}<p class="notice bad">{harm}</p>{/each}
     {#each warnings as { message }, i (i)}<p class="notice warn">{message}</p>{/each}
     <p>
+      {#if replaced}This replaces version {replaced.version}.{/if}
       {#if backfilled.length}
         It takes effect after the backfill of {count(backfilled.length, 'item')}: {names(backfilled)}.
       {:else}
         It takes effect at once, on every node.
       {/if}
     </p>
+    {#if replaced}<Authorship {...replaced} />{/if}
     {#if asked.storesMessage}
       <label>Message <input class="grow" maxlength="256" placeholder="Why it changes" bind:value={message} /></label>
     {/if}

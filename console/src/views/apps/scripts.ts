@@ -43,3 +43,6 @@ export function errorsIn(path: string, errors: Note[] = []): Note[] {
     return place ? [{ line: Number(place[1]), message: place[2] }] : [];
   });
 }
+
+/** Reports whether the node refuses a file because it lacks the text of a script. */
+export const isUnsentScript = ({ message }: Note) => message.includes(': it was not sent');

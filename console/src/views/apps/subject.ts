@@ -17,16 +17,17 @@ export interface File {
   restores?: number;
 }
 
-export interface Revision extends File {
-  version: number;
-}
-
-export interface Applied {
+export interface Origin {
   version: number;
   time?: string;
   author?: string;
   authorName?: string;
   message?: string;
+}
+
+export type Revision = File & Origin;
+
+export interface Applied extends Origin {
   status?: string;
   load: (signal: AbortSignal) => Promise<File>;
 }
@@ -77,14 +78,22 @@ export const withLF = (source: string) => source.replace(/\r\n?/g, '\n');
 export const checkApp =
   (name?: string): Check =>
   async (file, signal) => {
-    type Response = { app: string; version: number; changes?: Change[]; warnings?: string[]; harms?: string[] };
+    type Response = Required<Result> & {
+      unchanged?: boolean;
+      changes?: Change[];
+      warnings?: string[];
+      harms?: string[];
+    };
     const request = file.restores
       ? { rollbackApp: name, rollbackVersion: file.restores }
       : { source: file.source, scripts: file.scripts };
     try {
       const dryRun = { ...request, dryRun: true, expectedVersion: name ? undefined : 0 };
-      const { app, changes = [], warnings, harms } = await callApps<Response>('ApplyApp', dryRun, signal);
+      const { app, unchanged, changes = [], warnings, harms } = await callApps<Response>('ApplyApp', dryRun, signal);
       if (name && app !== name) return { errors: [atKey(file, 'app', `this is the file of ${name}, not of ${app}`)] };
+      // The node accepts an unchanged file at any version, so that an apply can be repeated.
+      if (!name && unchanged)
+        return { errors: [atKey(file, 'app', `the app ${app} already exists; choose another name`)] };
       const apply = (expectedVersion: number, message: string) =>
         callApps<Response>('ApplyApp', { ...request, expectedVersion, message, confirm: !!harms?.length });
       return { errors: [], warnings: warnings?.map(note), harms, changes, apply, storesMessage: true };
@@ -103,24 +112,37 @@ const atKey = ({ source }: File, key: string, message: string): Note => ({
   message,
 });
 
+const originOf = ({ number, applyTime, author, authorName, message }: AppVersion): Origin => ({
+  version: number,
+  time: applyTime,
+  author,
+  authorName,
+  message,
+});
+
+export const appRevision = (version: AppVersion): Revision => ({
+  ...originOf(version),
+  source: withLF(version.source ?? ''),
+  scripts: scriptsOf(version.spec),
+});
+
 export const appVersions = ({ name, history = [], active, pending }: App): Applied[] =>
-  history.toReversed().map(({ number, applyTime, author, authorName, message }) => ({
-    version: number,
-    time: applyTime,
-    author,
-    authorName,
-    message,
-    status: number === active?.number ? 'active' : number === pending?.number ? 'pending' : undefined,
-    async load(signal) {
-      const { version } = await callApps<{ version: AppVersion }>(
-        'GetAppVersion',
-        { app: name, version: number },
-        signal,
-      );
-      const files = version.spec?.models?.filter((m) => m.digest).map((m) => ({ path: m.file, digest: m.digest }));
-      return { source: withLF(version.source ?? ''), files, scripts: scriptsOf(version.spec), restores: number };
-    },
-  }));
+  history
+    .map(originOf)
+    .reverse()
+    .map((origin) => ({
+      ...origin,
+      status: origin.version === active?.number ? 'active' : origin.version === pending?.number ? 'pending' : undefined,
+      async load(signal) {
+        const { version } = await callApps<{ version: AppVersion }>(
+          'GetAppVersion',
+          { app: name, version: origin.version },
+          signal,
+        );
+        const files = version.spec?.models?.filter((m) => m.digest).map((m) => ({ path: m.file, digest: m.digest }));
+        return { ...appRevision(version), files, restores: origin.version };
+      },
+    }));
 
 /** Returns the changes that discard stored values. A feature under a new name keeps them. */
 export function discarding(changes: Change[]): Change[] {
