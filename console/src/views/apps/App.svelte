@@ -19,7 +19,7 @@
   import Lists from './Lists.svelte';
   import Overview from './Overview.svelte';
   import RankedList from './RankedList.svelte';
-  import { appRevision, appVersions, type Change, checkApp, type Checked } from './subject';
+  import { appRevision, appVersions, type Change, checkApp } from './subject';
   import Versions from './Versions.svelte';
 
   const name = param('name'); // the shell creates the view again for another name
@@ -87,7 +87,8 @@
       {/if}
       {#if incomplete}<p class="notice warn">The windows of {incomplete.join(', ')} reach expired history.</p>{/if}
       {#if actors && (tab === 'actors' || (!tab && source === undefined))}
-        <Actors app={name} {actors} readable={source !== undefined} />
+        {const running = $derived(status.scriptsVersion === pending?.number ? pending?.spec?.actors : undefined)}
+        <Actors app={name} actors={running ?? actors} readable={source !== undefined} />
       {:else if source === undefined}
         <p class="notice warn">Your roles only let you send events. This page needs the role read:app/{name}.</p>
         <Connect app={name} {spec} />

@@ -108,4 +108,7 @@
   .name {
     flex-basis: 100%;
   }
+  .wrap.name {
+    min-width: 260px;
+  }
 </style>
