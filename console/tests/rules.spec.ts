@@ -143,7 +143,7 @@ test('an entity has exact features, their past and its events, and can be blocke
     `${(BigInt(bigCents) / 100n).toLocaleString('en-US')}.${bigCents.slice(-2)}`,
   );
   await expect(row(page, 'Recent events', bigCents)).toContainText(/decline\s*by large/);
-  await expect(row(page, 'Recent events', 'labelled fraud: true')).toContainText('p1');
+  await expect(row(page, 'Recent events', 'p1').getByRole('list', { name: 'Labels' })).toHaveText('fraud');
   await expect(panel(page, 'Features over time').getByRole('row').filter({ hasText: 's2, s1' })).toHaveCount(1);
   await expectPresentable(page, 'entity');
 

@@ -4,7 +4,8 @@
   import Table from '../../components/Table.svelte';
   import { decimal } from '../../lib/format';
   import { link } from '../../lib/router';
-  import { formatValue, readingsOf } from '../entity/features';
+  import { readingsOf } from '../entity/features';
+  import { formatValue } from '../entity/values';
   import type { Ranking } from './ranking';
 
   interface Props {

@@ -13,7 +13,8 @@
   import { amend, link, param } from '../../lib/router';
   import RankedItems from '../apps/RankedItems.svelte';
   import { rankedEntity, summarize } from '../apps/ranking';
-  import { formatValue, readingsOf } from '../entity/features';
+  import { readingsOf } from '../entity/features';
+  import { formatValue } from '../entity/values';
   import { explainReason, inputsOf, type Preview, requestJson, visitorOf } from './preview';
 
   const { app, spec }: { app: string; spec: Spec } = $props();

@@ -6,12 +6,26 @@
   import type { JsonObject } from '../../lib/messages';
   import { link } from '../../lib/router';
   import { parseJson } from '../grain/schema';
-  import { memberText } from '../review/units';
+  import { amountUnit, labelOfAmount, memberText } from '../review/units';
   import type { Key } from './features';
-  import { currencyOfEvent, idOfEvent, membersOf } from './members';
+  import { currencyOfEvent, membersOf } from './members';
+  import { foldMarks } from './news';
+  import News from './News.svelte';
   import type { RecentEvent } from './recent';
 
   const { of, spec, entity, events }: { of: Key; spec: Spec; entity: EntitySpec; events: RecentEvent[] } = $props();
+  const rows = $derived(foldMarks(spec, events));
+  /** A refund often states no currency, and then has that of the payments. */
+  const currencies = $derived(
+    new Set(rows.flatMap(({ stored }) => (stored && currencyOfEvent(spec, stored.type, stored.json)) || [])),
+  );
+
+  function valueText(type: string, name: string, text: string, currency: string) {
+    const label = labelOfAmount(spec, type, name);
+    if (!label) return memberText(name, text, currency);
+    if (!currency && currencies.size > 1) return text;
+    return memberText(name, text, currency || [...currencies][0], amountUnit(spec, label));
+  }
 
   /** Returns an event's members, except its time and a key without roles. Those that are keys link to them. */
   function members({ type, json }: { type: string; json: string }) {
@@ -27,7 +41,7 @@
         );
         const isKey = isField && other && value !== null && value !== '';
         const href = isKey && link('entity', { app: of.app, entity: other.name, key: text });
-        return { name, text: href ? text : memberText(name, text, currency), href };
+        return { name, text: href ? text : valueText(type, name, text, currency), href };
       });
   }
 
@@ -46,23 +60,20 @@
   }
 </script>
 
-<Table stacked rows={events} key={(e) => e.seq} empty="This key has no events.">
+<Table stacked {rows} key={(e) => e.seq} empty="This key has no events.">
   {#snippet head()}<th>Event time</th><th>Event</th><th>Fields</th>{/snippet}
-  {#snippet row({ time, stored, origin, decision })}
+  {#snippet row(event)}
+    {const { time, stored, origin, decision, id, marks } = $derived(event)}
     <tr>
       <td class="muted"><Time at={time} /></td>
       {#if stored}
-        {const id = $derived(stored.mark ? idOfEvent(spec, stored.type, stored.json) : decision?.id)}
         <td class="wrap">
           {stored.type}
-          {#if id && !stored.ranked}<a href={decisionLink(of.app, stored.type, id)}>{id}</a>{/if}
-          {#if stored.mark?.label}
-            <span class="badge warn">
-              {stored.mark.retracted ? 'retracted' : 'labelled'}
-              {stored.mark.label.name}: {stored.mark.label.value ?? false}
-            </span>
-          {:else if stored.mark}
-            <span class="badge">{stored.mark.adjustments ? 'totals adjusted by a label' : 'backfilled'}</span>
+          {#if id && (decision || marks.length) && !stored.ranked}<a href={decisionLink(of.app, stored.type, id)}>
+              {id}
+            </a>{/if}
+          {#if stored.mark}
+            <span class="muted">(an earlier event)</span>
           {:else if stored.ranked}
             {const { id: list, items = [] } = $derived(stored.ranked.ranking)}
             <a href={link('app', { name: of.app, tab: 'explain', event: stored.type, id: list })}>
@@ -75,6 +86,7 @@
             {#if decision.stopped}<span class="badge muted">stopped</span>{/if}
             {#if decision.holdout}<span class="badge warn">held out from {decision.holdout.outcome}</span>{/if}
           {/if}
+          {#if marks.length}<News app={of.app} {spec} {event} />{/if}
         </td>
         <td class="wrap">
           <ul class="row">

@@ -93,7 +93,7 @@
                   label="{feature.name} over time"
                   x={at.map((t) => t / 1000)}
                   series={[{ label: feature.name, values: line.map(toPoint) }]}
-                  format={(n) => featureText(feature, spec, { doubleValue: n })}
+                  format={(n) => featureText(feature, spec, { doubleValue: n }, currency)}
                   exact={(column, i) => (column ? text(feature, line[i]) : clock(at[i]))}
                   height={120}
                   sampled

@@ -1,17 +1,18 @@
 // An entity stores the events that it owns. Of the others it has only samples, whose records point to the owner's.
 import { entityKind, type Holdout } from '../../lib/apps';
+import { fromMicros } from '../../lib/format';
 import { history, search } from '../../lib/journal';
-import type { HistoryRecord } from '../../lib/messages';
+import type { HistoryRecord, Int64 } from '../../lib/messages';
 import { deliveriesOf } from './deliveries';
 
 const pageSize = 25;
 
-interface Stored {
+export interface Stored {
   type: string;
   json: string;
   ranked?: { ranking: { id: string; items?: unknown[] } };
   /** Without a label, it changes the sums that a label adjusts, or has values from a backfill. */
-  mark?: { label?: { name: string; value?: boolean }; retracted?: boolean; adjustments?: object };
+  mark?: { label?: { name: string; value?: boolean }; retracted?: boolean; arrived?: Int64 };
 }
 
 interface Decision {
@@ -31,6 +32,8 @@ export interface RecentEvent {
   time: string;
   /** Unset if only the samples are known. */
   stored?: Stored;
+  /** The journal time of the stored event at its owner, in Unix milliseconds. */
+  arrival?: number;
   /** Where the samples came from in that case. */
   origin?: string;
   decision?: Decision;
@@ -41,7 +44,9 @@ export const isType = (r: HistoryRecord, name: string) => r.type === `granary.en
 export function storedIn(r?: HistoryRecord) {
   const stored = (r && isType(r, 'Recheck') ? r.payload?.event : r?.payload) as Stored | undefined;
   const routing = r?.value?.payload as Routing | undefined;
-  return stored?.json === undefined ? undefined : { stored, decision: routing?.judgment?.decision };
+  if (stored?.json === undefined) return undefined;
+  const arrival = Date.parse(stored.mark ? fromMicros(stored.mark.arrived) : r!.time);
+  return { stored, arrival, decision: routing?.judgment?.decision };
 }
 
 /** Reports whether an update has a pair that its cause has made, instead of the samples of that record's event. */

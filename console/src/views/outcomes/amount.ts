@@ -1,5 +1,5 @@
 // Finds the amount and currency of a type of event. Mirrors grains/app/plan/amount.go.
-import type { Spec } from '../../lib/apps';
+import type { Field, Spec } from '../../lib/apps';
 
 export interface Amount {
   /** A field or derived value. */
@@ -22,7 +22,7 @@ VND VUV WST XAF XAG XAU XBA XBB XBC XBD XCD XDR XOF XPD XPF XPT XSU XUA YER ZAR 
 const amountNames = /^((tx|transaction)?amount|amt|amount(cents|minor)|cents|price|total)$/i;
 const currencyNames = /^((tx|transaction)?currency|currencycode|ccy)$/i;
 
-function currencyInName(name: string): string {
+export function currencyInName(name: string): string {
   const words = name.match(/[A-Z\d]+[a-z\d]*|[a-z\d]+/g) ?? [];
   return words.map((word) => word.toUpperCase()).findLast((word) => codes.includes(word)) ?? '';
 }
@@ -39,15 +39,28 @@ function inputsOf({ derived = [] }: Spec, name: string): Set<string> {
   return names;
 }
 
+const fieldsOf = (spec: Spec, event: string) => spec.events?.find((e) => e.name === event)?.fields ?? [];
+const usual = (fields: Field[], names: RegExp, types: RegExp) =>
+  fields.find((f) => names.test(f.name.replaceAll('_', '')) && types.test(f.type))?.name;
+const declared = (spec: Spec, event: string) => spec.decide?.find((d) => d.name === event)?.amount;
+
+/** Returns the field with an event's amount as it was paid, before a derived or computed value converts it. */
+export function paidField(spec: Spec, event: string): string | undefined {
+  const [fields, name] = [fieldsOf(spec, event), declared(spec, event)];
+  const field = fields.find((f) => f.name === name);
+  if (field && !(field.value && currencyInName(field.name))) return name;
+  const inputs = inputsOf(spec, name ?? '');
+  const converted = fields.find((f) => inputs.has(f.name) && /INT|DOUBLE/.test(f.type));
+  return usual(fields, amountNames, /INT|DOUBLE/) ?? converted?.name;
+}
+
 export function amountOf(spec: Spec, event: string): Amount | undefined {
-  const fields = spec.events?.find((e) => e.name === event)?.fields ?? [];
-  const usual = (names: RegExp, types: RegExp) =>
-    fields.find((f) => names.test(f.name.replaceAll('_', '')) && types.test(f.type))?.name;
-  const name = spec.decide?.find((d) => d.name === event)?.amount ?? usual(amountNames, /INT|DOUBLE/);
+  const fields = fieldsOf(spec, event);
+  const name = declared(spec, event) ?? usual(fields, amountNames, /INT|DOUBLE/);
   if (!name) return undefined;
 
   const fixedCurrency = currencyInName(name);
-  const currencyField = usual(currencyNames, /STRING/);
+  const currencyField = usual(fields, currencyNames, /STRING/);
   const hasOneCurrency = fixedCurrency || !currencyField || inputsOf(spec, name).has(currencyField);
   return hasOneCurrency ? { name, fixedCurrency } : { name, fixedCurrency, currencyField };
 }

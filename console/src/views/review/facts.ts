@@ -60,7 +60,9 @@ export const eventCurrency = (spec: Spec, { case: c, json }: Details) =>
 /** The queue lacks the events, so minor units of an unknown currency stay as they were sent. */
 export function shownUnit(spec: Spec, c: Case, name: string) {
   const unit = columnUnit(spec, c.event, name);
-  return (unit === 'cents' || unit === 'minor') && isConverted(spec, c) ? 'minor units' : unit;
+  if (!isConverted(spec, c)) return unit;
+  if (unit === 'major') return undefined;
+  return unit === 'cents' || unit === 'minor' ? 'minor units' : unit;
 }
 
 export function factOf(spec: Spec, details: Details, name: string, reading: Reading): Fact {

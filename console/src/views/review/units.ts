@@ -1,7 +1,9 @@
 // Values with their units. An app declares none, so they follow from aggregates and from names such as amount_cents.
 import type { Feature, Spec } from '../../lib/apps';
-import { count, decimal, inMinorUnits, money } from '../../lib/format';
-import { formatValue, type Value } from '../entity/features';
+import { count, decimal, inMinorUnits, money, plainAmount } from '../../lib/format';
+import type { Value } from '../entity/features';
+import { formatValue } from '../entity/values';
+import { currencyInName, paidField } from '../outcomes/amount';
 
 const lengths = { day: 86_400, hour: 3600, minute: 60, second: 1 };
 
@@ -71,8 +73,12 @@ function currencyOf(unit: string, ofEvent: string): string | undefined {
 }
 
 export const isMinor = (unit = '') => currencyOf(unit, '') !== undefined;
+const isMajor = (unit = '') => unit.endsWith('major');
 
-/** The units "elapsed", "share" and "code" stand for seconds, a fraction, and an integer such as a postal code. */
+/**
+ * The units "elapsed", "share" and "code" stand for seconds, a fraction, and an integer such as a postal code. "major"
+ * is money in the event's currency, and "EUR major" in a fixed one.
+ */
 export function withUnit(v: Value, unit?: string, eventCurrency = ''): string {
   if (isNull(v)) return 'none';
   if (v.listValue) return v.listValue.values!.map((element) => withUnit(element, unit, eventCurrency)).join(', ');
@@ -81,6 +87,10 @@ export function withUnit(v: Value, unit?: string, eventCurrency = ''): string {
   if (!unit || Number.isNaN(numberOf(v))) return text;
   const currency = currencyOf(unit, eventCurrency);
   if (currency !== undefined) return money(v.intValue ?? numberOf(v), currency);
+  if (isMajor(unit)) {
+    const code = unit === 'major' ? eventCurrency : unit.split(' ')[0];
+    return `${plainAmount(numberOf(v), code)} ${code}`.trim();
+  }
   if (unit === 'elapsed') return duration(numberOf(v));
   if (unit === 'share') return `${decimal(numberOf(v) * 100)}%`;
   return unit === 'code' ? (v.intValue ?? text) : `${text} ${unit}`;
@@ -97,18 +107,50 @@ export const expressionOf = (spec: Spec, event: string | undefined, name: string
 
 const currencyNames: Record<string, string> = { dollars: 'USD', euros: 'EUR', USD: 'USD', EUR: 'EUR', GBP: 'GBP' };
 
-/** Returns the unit of a field or derived value. `eur: cents * rate` is in cents, unless it divides by 100. */
-export function namedUnit(spec: Spec, event: string | undefined, name: string): string | undefined {
+const scalesBy100 = (expression = '') => /\b(100|0\.01)\b/.test(expression);
+
+/** Returns the unit that a name states. `eur: cents * rate` is in cents, unless it divides by 100. */
+function statedUnit(spec: Spec, event: string | undefined, name: string): string | undefined {
   const { unit } = measureOf(name);
   const expression = expressionOf(spec, event, name) ?? '';
-  const staysMinor = expression.match(/\w+/g)?.some(inMinorUnits) && !/\b(100|0\.01)\b/.test(expression);
+  const staysMinor = expression.match(/\w+/g)?.some(inMinorUnits) && !scalesBy100(expression);
   return unit && currencyNames[unit] && staysMinor ? `${currencyNames[unit]} cents` : unit;
 }
 
-/** Returns the unit of a label's amount. */
+/** Returns what a field's name and expression say about money. `minor` is undefined if they give no unit. */
+function moneyIn(spec: Spec, event: string, name: string): { minor?: boolean; currency?: string } {
+  const unit = statedUnit(spec, event, name) ?? '';
+  const currency = currencyInName(name) || currencyOf(unit, '') || currencyNames[unit];
+  if (inMinorUnits(name) || isMinor(unit)) return { minor: true, currency };
+  const expression = expressionOf(spec, event, name);
+  const isDivided = scalesBy100(expression) && expression!.match(/\w+/g)!.some(inMinorUnits);
+  return currency || isDivided ? { minor: false, currency } : {};
+}
+
+/** Returns the unit of a label's amount. What its field does not state is as in the amount of the labelled event. */
 export function amountUnit(spec: Spec, label: string): string | undefined {
-  const source = spec.labels?.find(({ name }) => name === label)?.sources?.find(({ amount }) => amount);
-  return namedUnit(spec, source?.event, source?.amount ?? '');
+  const { event = '', sources } = spec.labels?.find(({ name }) => name === label) ?? {};
+  const source = sources?.find(({ amount }) => amount);
+  if (!source?.amount) return undefined;
+  const stated = statedUnit(spec, source.event, source.amount);
+  const own = moneyIn(spec, source.event, source.amount);
+  if (stated && own.minor === undefined) return stated; // it is no money
+
+  // The price in a request for a list is not what the visitor has paid.
+  const field = spec.rank?.some(({ name }) => name === event) ? undefined : paidField(spec, event);
+  if (!field && !own.minor) return stated;
+  const paid = field ? moneyIn(spec, event, field) : {};
+  return [own.currency ?? paid.currency, (own.minor ?? paid.minor) ? 'cents' : 'major'].filter(Boolean).join(' ');
+}
+
+/** Returns the label to which a field gives its amount. */
+export const labelOfAmount = ({ labels }: Spec, event: string | undefined, field: string) =>
+  labels?.find((l) => l.sources?.some((source) => source.event === event && source.amount === field))?.name;
+
+/** Returns the unit of a field or derived value. */
+export function namedUnit(spec: Spec, event: string | undefined, name: string): string | undefined {
+  const label = labelOfAmount(spec, event, name);
+  return statedUnit(spec, event, name) ?? (label && amountUnit(spec, label));
 }
 
 /** Returns the one currency that a feature's condition admits. */
@@ -123,18 +165,19 @@ export function unitOf(f: Feature, spec: Spec): string | undefined {
   if (/COUNT|DISTINCT|STREAK|CLEAN/.test(f.aggregate) || takesBool(f)) return undefined;
   const unit = f.amountOf ? amountUnit(spec, f.amountOf) : namedUnit(spec, f.event, f.member ?? f.field?.name ?? '');
   if ((unit === 'cents' || unit === 'minor') && onlyCurrency(f)) return `${onlyCurrency(f)} cents`;
+  if (unit === 'major' && onlyCurrency(f)) return `${onlyCurrency(f)} major`;
   return unit ?? (/TOP|LAST|FIRST|TOGETHER/.test(f.aggregate) ? 'code' : undefined);
 }
 
 /** Writes a feature for a table: money and shares with their units, and the rest as plain values. */
 export function featureText(f: Feature, spec: Spec, v: Value = {}, currency = ''): string {
   const unit = unitOf(f, spec);
-  const hasUnit = unit === 'share' || isMinor(unit);
+  const hasUnit = unit === 'share' || isMinor(unit) || isMajor(unit);
   return hasUnit && !isNull(v) ? withUnit(v, unit, currency) : formatValue(f, v);
 }
 
 /** Adds the major units to the text of an event's member, as in "1250 (12.50 EUR)". */
-export function memberText(name: string, text: string, eventCurrency = ''): string {
-  const currency = currencyOf(measureOf(name).unit ?? '', eventCurrency);
+export function memberText(name: string, text: string, eventCurrency = '', unit = measureOf(name).unit): string {
+  const currency = currencyOf(unit ?? '', eventCurrency);
   return currency === undefined || !/^-?\d+$/.test(text) ? text : `${text} (${money(text, currency)})`;
 }
