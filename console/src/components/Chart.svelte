@@ -9,7 +9,8 @@
     label: string;
     /** Ascending; Unix seconds unless the axis is "number". */
     x: number[];
-    series: { label: string; values: (number | null)[] }[];
+    /** A line has a gap at a null, and continues across an undefined value. */
+    series: { label: string; values: (number | null | undefined)[] }[];
     format: (value: number) => string;
     axis?: 'local' | 'utc' | 'number';
     /** The legend's text for a point, where a double is not exact enough. Column 0 is x. */
@@ -47,7 +48,10 @@
   let hovered = $state<number | null>();
   const index = $derived(Math.min(hovered ?? (marks.length ? x.indexOf(marks[0].x) : Infinity), x.length - 1));
   const lines = $derived(series.length);
-  const colorName = (i: number) => `--series-${i % 6}`;
+  const colors = 6;
+  const colorName = (i: number) => `--series-${i % colors}`;
+  /** A line that repeats a color is dashed, and hollow in the legend. */
+  const repeatsColor = (i: number) => i >= colors;
 
   // A canvas does not understand variables or light-dark().
   function color(name: string) {
@@ -139,7 +143,7 @@
         ...series.map((_, i) => ({
           stroke: color(colorName(i)),
           width: sampled ? 0.75 : 1.5,
-          dash: sampled ? [3, 3] : undefined,
+          dash: sampled || repeatsColor(i) ? [3, 3] : undefined,
           points: { show: () => sampled || x.length < 3 || hasLonePoint(i), size: 4, fill: color(colorName(i)) },
         })),
       ],
@@ -169,7 +173,7 @@
     {#each series as line, i (i)}
       {const value = $derived(line.values[index])}
       <span class="clip">
-        <i style:background="var({colorName(i)})"></i>
+        <i class={{ hollow: repeatsColor(i) }} style:color="var({colorName(i)})"></i>
         <span class="muted">{line.label}</span>
         {value == null ? '–' : (exact?.(i + 1, index) ?? format(value))}
       </span>
@@ -193,6 +197,11 @@
     height: 8px;
     margin-right: 2px;
     border-radius: 2px;
+    background: currentColor;
+  }
+  i.hollow {
+    border: 1.5px solid;
+    background: none;
   }
   .at {
     margin-left: auto;

@@ -1,57 +1,55 @@
-<!-- @component Draws numeric columns against the first: lines over times or numbers, and bars for categories. -->
+<!-- @component Draws the numeric columns of a result: lines over times or numbers, and bars for categories. -->
 <script lang="ts">
   import Bar from '../../components/Bar.svelte';
   import Chart from '../../components/Chart.svelte';
   import Table from '../../components/Table.svelte';
-  import { type Cell, type Column, rfc3339 } from './result';
+  import { count } from '../../lib/format';
+  import { linesOf, numberIn } from './lines';
+  import type { Cell, Column } from './result';
 
   const { columns, cells, numeric }: { columns: Column[]; cells: Cell[][]; numeric: boolean[] } = $props();
   const maxBars = 50;
   const compact = new Intl.NumberFormat('en-US', { notation: 'compact', maximumSignificantDigits: 4 });
 
-  const number = ({ kind, text }: Cell) => (kind === 'number' ? Number(text) : null);
-  const position = ([first]: Cell[]) =>
-    numeric[0] ? Number(first.text) : Date.parse(rfc3339(first.text) ?? '') / 1000;
-
-  const measures = $derived(numeric.flatMap((is, i) => (is && i > 0 ? [i] : [])).slice(0, 6));
-  const points = $derived(
-    cells
-      .filter((row) => row[0].kind !== 'null')
-      .map((row) => ({ x: position(row), row }))
-      .sort((a, b) => a.x - b.x),
-  );
+  const chart = $derived(linesOf(columns, cells, numeric));
+  const measures = $derived([...numeric.keys()].filter((i) => numeric[i] && i > 0).slice(0, 6));
+  const labels = $derived([...numeric.keys()].filter((i) => !numeric[i] || i === 0));
   const bars = $derived(cells.slice(0, maxBars));
   const scales = $derived(
     measures.map((i) => {
-      const values = bars.map((row) => number(row[i]) ?? 0);
+      const values = bars.map((row) => numberIn(row[i]) ?? 0);
       return { largest: Math.max(...values.map(Math.abs)), signed: values.some((value) => value < 0) };
     }),
   );
 </script>
 
-{#if !measures.length}
-  <p class="empty">A chart needs a label, time or number in the first column, and numbers in another.</p>
-{:else if points.every(({ x }) => Number.isFinite(x)) && points.some(({ x }) => x !== points[0].x)}
+{#if chart}
+  {const { axis, positions, lines, omitted } = $derived(chart)}
   <Chart
-    label="The numeric columns by {columns[0].name}"
-    axis={numeric[0] ? 'number' : 'utc'}
-    x={points.map(({ x }) => x)}
-    series={measures.map((i) => ({ label: columns[i].name ?? '', values: points.map(({ row }) => number(row[i])) }))}
+    label="The numeric columns by {columns[axis].name}"
+    axis={numeric[axis] ? 'number' : 'utc'}
+    x={positions.map(({ x }) => x)}
+    series={lines.map(({ label, cells }) => ({ label, values: cells.map((cell) => cell && numberIn(cell)) }))}
     format={compact.format}
-    exact={(column, index) => points[index].row[[0, ...measures][column]].text}
+    exact={(line, index) => (line ? lines[line - 1].cells[index]! : positions[index]).text}
     height={300}
   />
+  {#if omitted}
+    <p class="pad rule muted">Only the largest groups are drawn. That leaves out {count(omitted, 'group')}.</p>
+  {/if}
+{:else if !measures.length}
+  <p class="empty">A chart needs a label, time or number in the first column, and numbers in another.</p>
 {:else}
   <Table rows={bars}>
-    {#snippet head()}<th>{columns[0].name}</th>{#each measures as i (i)}<th colspan="2">
+    {#snippet head()}{#each labels as i (i)}<th>{columns[i].name}</th>{/each}{#each measures as i (i)}<th colspan="2">
           {columns[i].name}
         </th>{/each}{/snippet}
     {#snippet row(values)}
       <tr>
-        <td class="clip">{values[0].text}</td>
+        {#each labels as i (i)}<td class="clip">{values[i].text}</td>{/each}
         {#each measures as i, m (i)}
           <td style:width="{80 / measures.length}%">
-            <Bar share={(number(values[i]) ?? 0) / scales[m].largest} signed={scales[m].signed} tone="series-{m}" />
+            <Bar share={(numberIn(values[i]) ?? 0) / scales[m].largest} signed={scales[m].signed} tone="series-{m}" />
           </td>
           <td class="number">{values[i].text}</td>
         {/each}

@@ -6,13 +6,14 @@
   import { localPage } from '../../lib/page';
   import { amend, param } from '../../lib/router';
   import Plot from './Plot.svelte';
-  import { cell, type QueryResponse, toCSV, toJSONLines } from './result';
+  import { cell, firstEscaped, type QueryResponse, toCSV, toJSONLines } from './result';
 
   const { response }: { response: QueryResponse } = $props();
   const { columns = [], rows = [], stats = {} } = $derived(response);
   const cells = $derived(rows.map(({ values }) => values.map((value, i) => cell(columns[i], value))));
   const numeric = $derived(columns.map((_, i) => cells.find((row) => row[i].kind !== 'null')?.[i].kind === 'number'));
   const page = $derived(localPage(cells));
+  const escaped = $derived(firstEscaped(cells));
   const asChart = $derived(param('as') === 'chart');
 
   function download(name: string, text: string) {
@@ -45,6 +46,12 @@
         </code> beyond 100,000 rows or 3 MiB.
       </p>
     </div>
+  {/if}
+  {#if escaped}
+    <p class="pad muted wrap">
+      The CSV puts a quote (<code>'</code>) before text such as <code><bdi>{shorten(escaped, 40)}</bdi></code>, which a
+      spreadsheet would read as a number or formula. The JSON has it unchanged.
+    </p>
   {/if}
   <nav class="tabs" aria-label="Result">
     <a href={amend({ as: '' })} aria-current={!asChart}>Table</a>

@@ -62,6 +62,10 @@ function uniqueNames(columns: Column[]): string[] {
 /** Matches text that a spreadsheet runs as a formula, or reads as a number with other digits. */
 const spreadsheetHazard = /^(?:[\t\r\n]|[\s\p{Z}]*[-=+@＝＋－＠]|(?:0\d+|\d{16,}|\d+[eE]\d+)$)/u;
 
+/** Returns the first text that gets a quote before it in the CSV. */
+export const firstEscaped = (cells: Cell[][]) =>
+  cells.flat().find(({ kind, text }) => kind === 'text' && spreadsheetHazard.test(text))?.text;
+
 export function toCSV({ columns = [], rows = [] }: QueryResponse): string {
   const quote = (text: string) => `"${spreadsheetHazard.test(text) ? "'" : ''}${text.replaceAll('"', '""')}"`;
   const field = ({ kind, text }: Cell) => (kind === 'text' ? quote(text) : kind === 'null' ? '' : text);
