@@ -1,5 +1,5 @@
 import type { Locator, Page } from '@playwright/test';
-import { arrange, periodStart } from '../src/views/apps/daily';
+import { arrange, latestDates, periodStart } from '../src/views/apps/daily';
 import { amountOf } from '../src/views/outcomes/amount';
 import { defaultPeriod } from '../src/views/outcomes/period';
 import { button, expect, expectPresentable, panel, screenshot, test as base } from './fixtures';
@@ -89,10 +89,11 @@ test('days without decisions count as zero, and old history stays visible', () =
     outcomes: [{ outcome: 'approve', hits: { count } }],
   });
   const stats = [day('2020-01-01', '5'), day('2020-01-03', '7')];
-  const totals = (length: number, now: string) => arrange(stats, length, Date.parse(now)).days.map((d) => d.total);
+  const latest = (length: number, now: number) => arrange(stats, latestDates(stats, length, now), now);
+  const totals = (length: number, now: string) => latest(length, Date.parse(now)).days.map((d) => d.total);
   expect(totals(7, '2020-01-04T12:00Z')).toEqual([5, 0, 7, 0]);
   expect(totals(7, '2026-01-01')).toEqual([5, 0, 7]);
-  expect(arrange(stats, 2, Date.parse('2020-01-03')).total).toBe(7);
+  expect(latest(2, Date.parse('2020-01-03')).total).toBe(7);
 });
 
 test('the console opens on the apps, and with an app on outcomes that survive an edit', async ({ page, node }) => {

@@ -5,11 +5,12 @@
   import Table from '../../components/Table.svelte';
   import type { App } from '../../lib/apps';
   import { count, decimal, integer, share } from '../../lib/format';
-  import type { arrange } from './daily';
+  import { arrange, type Dates } from './daily';
   import Share from './Share.svelte';
+  import type { DayStats } from './stats';
 
-  const { app, event, period }: { app: App; event: string; period: ReturnType<typeof arrange> } = $props();
-  const { outcomes, days, total } = $derived(period);
+  const { app, event, stats, dates }: { app: App; event: string; stats: DayStats[]; dates: Dates } = $props();
+  const { outcomes, days, total } = $derived(arrange(stats, dates));
   const x = $derived(days.map((d) => Date.parse(d.date) / 1000));
   // The most frequent outcome would flatten the others.
   const shares = $derived(
@@ -23,8 +24,12 @@
 
 <Panel title="Daily outcomes of {event}">
   {#snippet tools()}
-    <span class="muted">{count(total, 'decision')} by all versions, {days[0].date} to {days.at(-1)?.date}</span>
+    <span class="muted">{count(total, 'decision')} by all versions, {dates.from} to {dates.to}</span>
   {/snippet}
+  {#if total}{@render figures()}{:else}<p class="empty">No decision of this period was counted.</p>{/if}
+</Panel>
+
+{#snippet figures()}
   <dl class="stats pad">
     {#each outcomes as outcome (outcome.name)}
       <div>
@@ -79,4 +84,4 @@
       {/snippet}
     </Table>
   </details>
-</Panel>
+{/snippet}

@@ -3,10 +3,12 @@
   import Load from '../../components/Load.svelte';
   import { callApps, fraudLabel, getApp, readableApps } from '../../lib/apps';
   import { Resource } from '../../lib/resource.svelte';
+  import { may, mayOnSomeApp } from '../../lib/roles';
   import { link, param } from '../../lib/router';
   import Business from '../outcomes/Business.svelte';
-  import { defaultPeriod, longestPeriod, periods } from '../outcomes/period';
-  import { arrange } from './daily';
+  import { defaultPeriod, faultOf, longestPeriod, monthsOf, periods } from '../outcomes/period';
+  import Period from '../outcomes/Period.svelte';
+  import { latestDates } from './daily';
   import Daily from './Daily.svelte';
   import Faults from './Faults.svelte';
   import type { Stats } from './stats';
@@ -21,7 +23,7 @@
   const figures = new Resource(
     async (signal) => {
       if (!name) return;
-      const message = { app: name, days: chosen ?? longestPeriod };
+      const message = { app: name, days: longestPeriod };
       const [app, stats] = await Promise.all([getApp(name, signal), callApps<Stats>('GetAppStats', message, signal)]);
       return { app, stats };
     },
@@ -29,7 +31,16 @@
   );
   const spec = $derived(figures.value?.app.active?.spec ?? {});
   const fraudLabels = $derived(spec.labels?.filter((l) => l.name === fraudLabel(spec, l.event)) ?? []);
-  const days = $derived(chosen ?? defaultPeriod(fraudLabels, figures.value?.stats.days ?? []));
+  const counted = $derived(figures.value?.stats.days ?? []);
+  const days = $derived(param('from') || param('to') ? undefined : (chosen ?? defaultPeriod(fraudLabels, counted)));
+  const dates = $derived.by(() => {
+    const { from, to } = latestDates(counted, days ?? Infinity);
+    return { from: param('from') || from, to: param('to') || to };
+  });
+  const fault = $derived(faultOf(dates));
+  const lacksEarlierDays = $derived(
+    new Set(counted.map((d) => d.day)).size >= longestPeriod && dates.from < counted[0].day,
+  );
 </script>
 
 <h1>Outcomes</h1>
@@ -38,31 +49,36 @@
     {#if name}
       <div class="row">
         <Choice label="App" name="app" value={name} options={names} />
-        <Choice
-          label="Period"
-          name="days"
-          value={String(days)}
-          options={periods.map(String)}
-          text={(n) => `${n} days`}
-        />
+        {#if counted.length}<Period {dates} {days} months={monthsOf(counted)} />{/if}
         <a href={link('app', { name })}>Hit rates and rules</a>
       </div>
       <Load from={figures}>
         {#snippet children({ app, stats })}
           <Unavailable {stats} />
           {#if stats.faults?.[0].raised}<Faults faults={stats.faults} />{/if}
-          {#each [...new Set(stats.days?.map((d) => d.event))].sort() as event (event)}
-            {const own = $derived(stats.days!.filter((d) => d.event === event))}
-            {const period = $derived(arrange(own, days))}
-            <Daily {app} {event} {period} />
-            <Business {app} {event} dates={period.days.map((d) => d.date)} />
-          {:else}
+          {#if !counted.length}
             <p class="notice muted">No decision of {name} has been counted by day yet.</p>
-          {/each}
+          {:else if fault}
+            <p class="notice bad wrap" role="alert">{fault}</p>
+          {:else}
+            {#if lacksEarlierDays}
+              <p class="notice warn">
+                Daily outcomes are kept for {longestPeriod} days, and lack those before {counted[0].day}. The other
+                panels include them.
+              </p>
+            {/if}
+            {#each [...new Set(counted.map((d) => d.event))].sort() as event (event)}
+              <Daily {app} {event} {dates} stats={counted.filter((d) => d.event === event)} />
+              <Business {app} {event} {dates} />
+            {/each}
+          {/if}
         {/snippet}
       </Load>
     {:else}
-      <p class="notice muted">You can read no <a href="apps">app</a> that decides on events.</p>
+      <p class="notice muted">
+        {may('read') ? 'There is' : 'You can read'} no <a href="apps">app</a> that decides on events.
+        {#if mayOnSomeApp('admin')}Create one with <a href="new-app">New app</a>.{/if}
+      </p>
     {/if}
   {/snippet}
 </Load>

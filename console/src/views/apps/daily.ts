@@ -12,17 +12,32 @@ export interface Day {
   counts: number[];
 }
 
+/** The first and last day of a period, in UTC. */
+export interface Dates {
+  from: string;
+  to: string;
+}
+
+export const dateOf = (day: number) => new Date(day * dayMillis).toISOString().slice(0, 10);
+
 /**
- * Returns up to `length` consecutive days of one type of event, with zeros for those without decisions. They end today,
- * or with the last decision if that would leave none, as after an import of old events.
+ * Returns up to `length` consecutive days, from the first decision on. They end today, or with the last decision if
+ * that would leave none, as after an import of old events.
  */
-export function arrange(stats: DayStats[], length: number, now = Date.now()) {
-  const [oldest, newest] = [dayNumber(stats[0].day), dayNumber(stats.at(-1)!.day)];
+export function latestDates(stats: DayStats[], length: number, now = Date.now()): Dates {
   const today = Math.floor(now / dayMillis);
+  if (!stats.length) return { from: dateOf(today), to: dateOf(today) };
+  const [oldest, newest] = [dayNumber(stats[0].day), dayNumber(stats.at(-1)!.day)];
   const last = today - newest < length ? Math.max(today, newest) : newest;
-  const first = Math.max(oldest, last - length + 1);
+  return { from: dateOf(Math.max(oldest, last - length + 1)), to: dateOf(last) };
+}
+
+/** Returns one type of event's days in a period, from its first decision until today. Idle days have zeros. */
+export function arrange(stats: DayStats[], { from, to }: Dates, now = Date.now()) {
+  const first = Math.max(dayNumber(from), dayNumber(stats[0].day));
+  const last = Math.min(dayNumber(to), Math.max(Math.floor(now / dayMillis), dayNumber(stats.at(-1)!.day)));
   const byDay = new Map(stats.map((d) => [dayNumber(d.day), d.outcomes]));
-  const shown = [...byDay].filter(([day]) => day >= first).flatMap(([, outcomes]) => outcomes);
+  const shown = [...byDay].filter(([day]) => day >= first && day <= last).flatMap(([, outcomes]) => outcomes);
 
   const outcomes = [...new Set(shown.map((o) => o.outcome))]
     .map((name) => shown.filter((o) => o.outcome === name))
@@ -40,7 +55,7 @@ export function arrange(stats: DayStats[], length: number, now = Date.now()) {
     const counts = outcomes.map(({ name }) =>
       Number(byDay.get(first + i)?.find((o) => o.outcome === name)?.hits?.count ?? 0),
     );
-    return { date: new Date((first + i) * dayMillis).toISOString().slice(0, 10), total: sum(counts), counts };
+    return { date: dateOf(first + i), total: sum(counts), counts };
   });
   return { outcomes, days, total: sum(outcomes.map((o) => o.count)) };
 }

@@ -4,6 +4,7 @@
   import { call } from '../../lib/api';
   import type { App } from '../../lib/apps';
   import { Resource } from '../../lib/resource.svelte';
+  import type { Dates } from '../apps/daily';
   import type { Listed } from '../sql/tables';
   import Breakdown from './Breakdown.svelte';
   import FraudRate from './FraudRate.svelte';
@@ -11,7 +12,7 @@
   import Money from './Money.svelte';
   import { maxGroups, Statements } from './statements';
 
-  const { app, event, dates }: { app: App; event: string; dates: string[] } = $props();
+  const { app, event, dates }: { app: App; event: string; dates: Dates } = $props();
 
   // The resources depend only on texts and numbers, so a refresh of the app starts no scan.
   const version = $derived(app.active?.number);

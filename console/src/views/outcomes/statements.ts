@@ -1,5 +1,6 @@
 // The SQL behind Outcomes. Each statement groups one table with counts and sums, which the shard leaders compute.
 import { fraudLabel, type Spec } from '../../lib/apps';
+import { dateOf, type Dates, dayNumber } from '../apps/daily';
 import { hasType } from '../sql/result';
 import { eventTimeOf, identifier, type Listed } from '../sql/tables';
 import { type Amount, amountOf } from './amount';
@@ -17,7 +18,6 @@ const hiddenColumns = /^(approximate|incomplete|owner|position|json|shadow_match
 
 const literal = (text: string) => `'${text.replaceAll("'", "''")}'`;
 const labelColumn = (name: string) => identifier(hiddenColumns.test(name) ? `_${name}_2` : `_${name}`);
-const dayAfter = (date: string) => new Date(Date.parse(date) + 86_400_000).toISOString().slice(0, 10);
 
 /** Writes the statements about the decisions on one type of event, on consecutive dates. */
 export class Statements {
@@ -32,15 +32,15 @@ export class Statements {
   readonly #amountColumn: string;
   readonly #conditions: Partial<Record<Part, string[]>>;
 
-  constructor(spec: Spec, event: string, table: Listed, dates: string[]) {
+  constructor(spec: Spec, event: string, table: Listed, { from, to }: Dates) {
     const { columns = [] } = table;
     this.amount = amountOf(spec, event);
     this.label = spec.labels?.find((l) => l.event === event && l.name === fraudLabel(spec, event));
-    this.bucket = dates.length > maxDailyPoints ? 'week' : 'day';
+    this.bucket = dayNumber(to) - dayNumber(from) >= maxDailyPoints ? 'week' : 'day';
     this.columns = columns.filter((c) => !hasType(c, 'TIMESTAMP') && !hasType(c, 'JSON')).map((c) => c.name!);
 
     this.#time = eventTimeOf(table);
-    const range = `${this.#time} >= '${dates[0]}' AND ${this.#time} < '${dayAfter(dates.at(-1)!)}'`;
+    const range = `${this.#time} >= '${from}' AND ${this.#time} < '${dateOf(dayNumber(to) + 1)}'`;
     this.#from = `FROM ${identifier(table.name)}\nWHERE ${range}`;
 
     const name = this.amount?.name ?? '';
