@@ -11,10 +11,11 @@
   import { type Match, searchApps } from './search';
 
   const query = param('q'); // the shell creates the view again for another query
+  const trimmed = query.trim();
   let matches = $state.raw<Match[]>([]);
   let searching = $state(false);
   const results = new Resource(async (signal) => {
-    if (!query) return undefined;
+    if (!trimmed) return undefined;
     searching = true;
     try {
       return await searchApps(query, signal, (found) => signal.aborted || (matches = found));
@@ -29,20 +30,25 @@
   });
 
   const summary = $derived.by(() => {
-    if (!query) return 'Enter the id of a decision or the key of an entity or actor in the search box.';
+    if (!trimmed) return 'Enter the id of a decision or the key of an entity or actor in the search box.';
     if (results.error) return 'The apps could not be listed, so none was searched.';
     if (searching || !results.value) return 'Searching…';
-    const { searched, failures } = results.value;
+    const { searched, searchedAccounts, failures } = results.value;
     if (failures.size) return 'The search is incomplete, so there may be a match that is not shown.';
-    if (!searched.length) return 'There is no app that you may read.';
-    const apps = count(searched.length, 'app');
+    const places = [
+      searched.length && count(searched.length, 'app'),
+      searchedAccounts && 'the cases of the built-in accounts',
+    ]
+      .filter(Boolean)
+      .join(' and ');
+    if (!places) return 'There is no app that you may read.';
     return matches.length
-      ? `Searched ${apps}.`
-      : `No decision has this id and no entity or actor has this key in ${apps}.`;
+      ? `Searched ${places}.`
+      : `No decision has this id and no entity or actor has this key in ${places}.`;
   });
 </script>
 
-<h1>Search{query && ' for '}<bdi>{query}</bdi></h1>
+<h1>Search{trimmed && ' for '}<bdi>{trimmed}</bdi></h1>
 <Problem error={results.error} retry={results.reload} />
 {#each results.value?.failures ?? [] as [app, error] (app)}
   <Problem error="Could not search all of {app}: {messageOf(error)}" retry={results.reload} />
@@ -72,6 +78,12 @@
     <p class="notice warn">Not searched, because you may only send events: {denied.join(', ')}.</p>
   {/if}
   <p class="muted">
-    Ids and keys match exactly. The keys of other kinds are under <a href={link('grains', { key: query })}>Grains</a>.
+    Ids and keys match exactly, apart from spaces around them. The keys of other kinds are under <a
+      href={link('grains', { key: trimmed })}
+    >
+      Grains
+    </a>.
+    {#if results.value.searchedAccounts}An approved payment of a built-in account has no case, and is only in its
+      grain's history.{/if}
   </p>
 {/if}

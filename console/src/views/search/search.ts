@@ -1,14 +1,19 @@
-// Looks a text up as an id of each type of event, and as a key of each entity and actor, in every app.
+// Looks a text up as an id of each type of event, and as a key of each entity and actor, in every app. It also
+// looks among the cases of the built-in accounts.
 import { actorKind, actorLink } from '../../lib/actors';
 import { ApiError, call, hasCode } from '../../lib/api';
 import { type App, callApps, decisionLink, entityGrain, type EntitySpec, getApp, type Spec } from '../../lib/apps';
 import type { Int64 } from '../../lib/messages';
 import { mapPooled } from '../../lib/pool';
+import { may } from '../../lib/roles';
 import { link } from '../../lib/router';
 import type { Explanation } from '../explain/explanation';
+import { fillPage } from '../review/cases';
 
 /** A lookup on an unavailable shard would otherwise hold up the others for half a minute. */
 const lookupSeconds = 10;
+/** It stands in for the name of an app, which has no spaces. */
+const accounts = 'the built-in accounts';
 
 export interface Match {
   app: string;
@@ -16,7 +21,7 @@ export interface Match {
   name: string;
   /** The id or key. */
   text: string;
-  what: 'decision' | 'list' | 'event' | 'entity' | 'actor';
+  what: 'decision' | 'list' | 'event' | 'entity' | 'actor' | 'cases';
   outcome?: string;
   time?: string;
   href: string;
@@ -26,6 +31,8 @@ export interface Results {
   matches: Match[];
   /** The apps that the user may read. */
   searched: string[];
+  /** The user may read the built-in accounts, so their cases were searched too. */
+  searchedAccounts: boolean;
   /** The apps to which the user may only send events. */
   denied: string[];
   /** The first error of each app in which a lookup failed. */
@@ -34,7 +41,7 @@ export interface Results {
 
 interface Lookup {
   app: string;
-  run: () => Promise<Match | undefined>;
+  run: () => Promise<Match | Match[] | undefined>;
 }
 
 /** Reports whether an error says that there is no match, or that the text cannot be an id or key. */
@@ -66,6 +73,20 @@ function findActor(app: string, actor: string, key: string, signal: AbortSignal)
   return findGrain(`${actorKind}/${app}/${actor}/${key}`, { app, name: actor, text: key, what: 'actor', href }, signal);
 }
 
+/** Returns the payments with an id, and one match for the cases of an account or merchant with that key. */
+async function findCases(text: string, signal: AbortSignal): Promise<Match[]> {
+  const filter = { source: 'account', key: text };
+  const { cases } = await fillPage(filter, '', signal, () => {});
+  const queue = (name?: string) => link('review', { ...filter, state: 'any', case: name });
+  const matches = cases
+    .filter((c) => c.id === text)
+    .map(({ name, event, outcome, time }): Match => {
+      return { app: accounts, name: event, text, what: 'decision', outcome, time, href: queue(name) };
+    });
+  const entity = cases.flatMap((c) => c.entities ?? []).find(({ key }) => key === text);
+  return entity ? [...matches, { app: accounts, name: entity.name, text, what: 'cases', href: queue() }] : matches;
+}
+
 /** Every type of event is tried, because an earlier version may have decided on it. */
 function lookupsIn(app: string, spec: Spec, text: string, signal: AbortSignal): Lookup[] {
   const { entities = [], actors = [], events = [] } = spec;
@@ -79,7 +100,8 @@ function lookupsIn(app: string, spec: Spec, text: string, signal: AbortSignal): 
 
 /** Searches for a text with and without the spaces around it. `report` gets the matches so far. */
 export async function searchApps(query: string, signal: AbortSignal, report: (matches: Match[]) => void) {
-  const results: Results = { matches: [], searched: [], denied: [], failures: new Map() };
+  const searchedAccounts = may('read', 'account');
+  const results: Results = { matches: [], searched: [], searchedAccounts, denied: [], failures: new Map() };
   const texts = [...new Set([query.trim(), query])].filter(Boolean);
   function failed(app: string, error: unknown) {
     signal.throwIfAborted();
@@ -101,11 +123,12 @@ export async function searchApps(query: string, signal: AbortSignal, report: (ma
     results.searched.push(name);
     lookups.push(...texts.flatMap((text) => lookupsIn(name, active.spec ?? {}, text, signal)));
   }
+  if (searchedAccounts) lookups.push(...texts.map((text) => ({ app: accounts, run: () => findCases(text, signal) })));
 
-  const found: (Match | undefined)[] = [];
+  const found: (Match | Match[] | undefined)[] = [];
   await mapPooled([...lookups.entries()], async ([i, { app, run }]) => {
     found[i] = await run().catch((error) => failed(app, error));
-    results.matches = found.filter((match) => match !== undefined);
+    results.matches = found.flatMap((matches) => matches ?? []);
     report(results.matches);
   });
   return results;
