@@ -155,9 +155,8 @@ func (subs *subscriptions) subscriptionConfig(
 	if refusal := api.CheckPrefix("key_prefix", cfg.Prefix); refusal != nil {
 		return nil, refusal
 	}
-	if _, rest, _ := strings.Cut(cfg.Prefix, "/"); cfg.Stream == app.ActorStream && rest != "" { // it would select outlets
-		return nil, answer.Invalid(answer.InvalidPrefix, "key_prefix",
-			"can only select an app of %s, as APP/; for one actor, use /apps/APP/messages/ACTOR/KEY", app.ActorStream)
+	if name, rest, ok := strings.Cut(cfg.Prefix, "/"); ok && cfg.Stream == app.ActorStream {
+		cfg.Prefix, cfg.KeyPrefix = name+"/", rest // an outlet publishes for the actor, with the key ACTOR/KEY
 	}
 	if cfg.Types, refusal = wantedTypes(kind, req.GetTypes()); refusal != nil {
 		return nil, refusal

@@ -108,7 +108,12 @@ func TestActorsMessagesArePlainJSON(t *testing.T) {
 	if strings.Count(consumed, "cents") != 1 || strings.Count(tailed, "cents") != 2 {
 		t.Errorf("consumed %s and tailed %s", consumed, tailed)
 	}
-	b.expect(ExitFailed, []string{"tail", "app.actors/bank/box"}, "can only select an app")
+	for prefix, want := range map[string]int{"bank/box/a": 2, "bank/box/e": 0, "bank2/box/": 1, "bank/1": 0} {
+		tailed = b.run("tail app.actors/" + prefix + " --from beginning --until-live")
+		if strings.Count(tailed, "cents") != want {
+			t.Errorf("the prefix %s selects %q, want %d messages", prefix, tailed, want)
+		}
+	}
 }
 
 func TestActorsAreNotReplayed(t *testing.T) {

@@ -51,6 +51,8 @@ type Config struct {
 	Prefix string
 	// Key, if set, selects the messages of a stream that were published with it.
 	Key string
+	// KeyPrefix selects the messages of a stream that were published with a key that starts with it.
+	KeyPrefix string
 	// Types are the full names of the types of events or messages that are wanted; nil for all.
 	Types map[string]bool
 	// Beginning starts at the oldest entry, Position where that says; otherwise with what is committed from now on.
@@ -435,7 +437,7 @@ func (s *Subscription) pick(c *cursor, r *entry.Reader) *found {
 		if e.Type != entry.Publish || e.Stream != s.cfg.Stream || s.cfg.Types != nil && !s.cfg.Types[e.Event] {
 			continue
 		}
-		if s.cfg.Key != "" && string(e.Token) != s.cfg.Key {
+		if s.cfg.Key != "" && string(e.Token) != s.cfg.Key || !hasPrefix(e.Token, s.cfg.KeyPrefix) {
 			continue
 		}
 		m := &granaryv1.StreamMessage{Stream: e.Stream, Seq: rec.Seq, Effect: uint32(i), Type: e.Event,
