@@ -2,12 +2,15 @@
   import type { Component } from 'svelte';
   import Problem from './components/Problem.svelte';
   import { isTransient } from './lib/api';
-  import { Cluster, nodeName } from './lib/cluster.svelte';
+  import { Cluster, grade, nodeName } from './lib/cluster.svelte';
+  import { listKinds, setKinds } from './lib/kinds';
   import { signOut } from './lib/oidc';
-  import { may, mayOnSomeKind } from './lib/roles';
+  import { Resource } from './lib/resource.svelte';
+  import { may, mayOnSomeApp, mayOnSomeKind, mayReadSomeStream } from './lib/roles';
   import { param, view } from './lib/router';
   import { session } from './lib/session.svelte';
   import { theme, toggleTheme } from './lib/theme.svelte';
+  import { discardUnconfirmed } from './lib/unconfirmed.svelte';
   import Actor from './views/actor/Actor.svelte';
   import App from './views/apps/App.svelte';
   import Apps from './views/apps/Apps.svelte';
@@ -31,14 +34,14 @@
   import LiveTail from './views/streams/LiveTail.svelte';
   import Subscriptions from './views/streams/Subscriptions.svelte';
 
-  const views: { name: string; title: string; View?: Component; heading?: string; under?: string }[] = [
-    { name: '', title: 'Home', View: Home, under: 'none' },
+  const views: { name: string; title: string; View?: Component; under?: string }[] = [
+    { name: '', title: 'Home', View: Home },
     { name: 'cluster', title: 'Cluster' },
     { name: 'grains', title: 'Grains', View: Grains },
     { name: 'grain', title: 'Grain', View: Grain, under: 'grains' },
     { name: 'follow', title: 'Follow a send', View: Follow, under: 'grains' },
     { name: 'sql', title: 'SQL', View: Sql },
-    { name: 'outcomes', title: 'Outcomes', View: Outcomes, heading: 'Decisions' },
+    { name: 'outcomes', title: 'Outcomes', View: Outcomes },
     { name: 'review', title: 'Review queue', View: Queue },
     { name: 'alerts', title: 'Review queue', View: Queue, under: 'review' }, // its address in earlier releases
     { name: 'apps', title: 'Rules and apps', View: Apps },
@@ -51,16 +54,37 @@
     { name: 'search', title: 'Search', View: Search, under: 'apps' },
     { name: 'model', title: 'Model quality', View: Model },
     { name: 'recommendations', title: 'Recommendations', View: Recommendations },
-    { name: 'tail', title: 'Live feed', View: LiveTail, heading: 'Streams' },
+    { name: 'tail', title: 'Live feed', View: LiveTail },
     { name: 'subscriptions', title: 'Subscriptions', View: Subscriptions },
     { name: 'dead-letters', title: 'Dead letters', View: DeadLetters },
   ];
 
-  const forbidden = $derived([
-    ...(may('monitor') ? [] : ['cluster']),
-    ...(mayOnSomeKind('read') ? [] : ['grains', 'dead-letters']),
-  ]);
+  /** The views that the user's roles can use, under their headings. */
+  const menu = $derived.by(() => {
+    const readsApps = mayOnSomeApp('read');
+    const readsGrains = readsApps || mayOnSomeKind('read');
+    const groups = {
+      '': {
+        cluster: may('monitor'),
+        grains: readsGrains || mayOnSomeKind('publish'),
+        sql: readsGrains || mayReadSomeStream(),
+      },
+      Decisions: {
+        outcomes: readsApps,
+        review: readsApps || may('read', 'account'),
+        apps: true,
+        model: readsApps || may('read', 'account') || may('read', 'merchant'),
+        recommendations: readsApps || may('read', 'user'),
+      },
+      Streams: { tail: mayReadSomeStream(), subscriptions: mayReadSomeStream(), 'dead-letters': readsGrains },
+    };
+    return Object.entries<Record<string, boolean>>(groups).map(([heading, offered]) => ({
+      heading,
+      entries: views.filter(({ name }) => offered[name]),
+    }));
+  });
 
+  setKinds(new Resource(listKinds));
   const cluster = new Cluster();
   const current = $derived(views.find((v) => v.name === view()));
   /** The parameters that name what a view shows, if not "name". */
@@ -79,6 +103,11 @@
   const others = $derived(
     cluster.nodes.value?.filter((n) => n.apiAddress && n.id !== status?.nodeId && n.apiAddress !== location.host) ?? [],
   );
+
+  function leave() {
+    discardUnconfirmed();
+    signOut();
+  }
 
   let main: HTMLElement;
   let opened = '';
@@ -99,17 +128,19 @@
     <a class="brand row" href="./"><img src="icon.svg" alt="" width="22" height="22" /> Granary</a>
     <Box />
     <nav aria-label="Views">
-      {#each views.filter((v) => !v.under && !forbidden.includes(v.name)) as { name, title, heading } (name)}
-        {#if heading}<span class="heading">{heading}</span>{/if}
-        <a href={name} aria-current={name === (current?.under ?? current?.name) ? 'page' : undefined}>{title}</a>
+      {#each menu as { heading, entries } (heading)}
+        {#if heading && entries.length}<span class="heading">{heading}</span>{/if}
+        {#each entries as { name, title } (name)}
+          <a href={name} aria-current={name === (current?.under ?? current?.name) ? 'page' : undefined}>{title}</a>
+        {/each}
       {/each}
     </nav>
     <div class="account">
       {#if lost}
         <span class="badge bad">disconnected</span>
       {:else if status}
-        {const healthy = $derived(status.health === 'CLUSTER_HEALTH_HEALTHY')}
-        <span class={['badge', healthy ? 'good' : 'warn']}>{healthy ? 'healthy' : 'degraded'}</span>
+        {const { tone, text } = $derived(grade(status))}
+        <span class={['badge', tone]}>{text}</span>
       {/if}
       {#if session.principal}
         {const roles = $derived(session.roles.join(', ') || 'no roles')}
@@ -118,7 +149,7 @@
           <p class="clip muted" title={roles}>{roles}</p>
         </div>
       {/if}
-      {#if session.token}<button class="small" onclick={signOut}>Sign out</button>{/if}
+      {#if session.token}<button class="small" onclick={leave}>Sign out</button>{/if}
       <button class="small" onclick={toggleTheme}>{theme() === 'dark' ? 'Light' : 'Dark'} theme</button>
     </div>
   </header>

@@ -1,4 +1,5 @@
 import type { Page } from '@playwright/test';
+import { showKey, typedKey } from '../src/lib/keys';
 import { argumentsOf, parseVerbatim } from '../src/views/actor/values';
 import { analystTest as test, button, expect, expectPresentable, panel, url } from './fixtures';
 import type { Client } from './granary';
@@ -26,8 +27,8 @@ const appFile = (name: string) => `app: ${name}\nactors:\n  counter: {file: coun
 const apply = (client: Client, name: string, text = script) =>
   client.call('app.v1.AppService/ApplyApp', { source: appFile(name), scripts: { 'counter.star': text } });
 
-const call = (client: Client, app: string, method: string, json = '{}') =>
-  client.call('app.v1.ActorService/CallActor', { app, actor: 'counter', key: 'ada', method, json });
+const call = (client: Client, app: string, method: string, json = '{}', key = 'ada') =>
+  client.call('app.v1.ActorService/CallActor', { app, actor: 'counter', key, method, json });
 
 async function add(page: Page, n: string, note: string) {
   await page.getByRole('textbox', { name: 'n', exact: true }).fill(n);
@@ -92,7 +93,7 @@ test('an actor is called, and shows its state, calls and failures', async ({
   }
 });
 
-test('repeating a call whose result is late runs it once', async ({ page, secured, signIn }) => {
+test('repeating a call whose result is late runs it once, also after a reload', async ({ page, secured, signIn }) => {
   const app = 'deferred';
   await apply(secured.client, app);
   await signIn(`admin:app/${app}`);
@@ -100,11 +101,16 @@ test('repeating a call whose result is late runs it once', async ({ page, secure
   await button(page, 'Call').click();
   await expect(panel(page, 'Waits for')).toContainText('a deferred result to 1 caller');
   await expect(button(page, 'Repeat call')).toBeVisible();
+  await page.getByLabel('Method', { exact: true }).selectOption('add');
+  await expect(page.getByRole('textbox', { name: 'note' })).toBeVisible();
+  await page.reload();
+  await expect(panel(page, 'Call a method')).toContainText(/The call wait \{\} of .* may have taken effect/s);
+  await expectPresentable(page, 'actor-unconfirmed');
   await call(secured.client, app, 'wake');
   await button(page, 'Repeat call').click();
   await expect(panel(page, 'Call a method')).toContainText('"awake"');
   await expect(panel(page, 'State')).toContainText('total: 1');
-  await expect(button(page, 'Call')).toBeVisible();
+  await expect(button(page, 'Repeat call')).toHaveCount(0);
 });
 
 test('a reader pages through the calls, and a publisher only calls', async ({ page, secured, signIn }) => {
@@ -114,6 +120,8 @@ test('a reader pages through the calls, and a publisher only calls', async ({ pa
   await signIn(`read:app/${app}`);
   await page.goto(url('actor', { app, actor: 'counter', key: 'ada' }));
   await expect(panel(page, 'Calls').getByRole('link')).toHaveCount(50);
+  await panel(page, 'Calls').getByRole('link').last().click();
+  await expect(panel(page, /^State after record/).getByText('total')).toBeInViewport();
   await button(page, 'Next').click();
   await expect(panel(page, 'Calls').getByText('state.total')).toHaveText([/= 2$/, /= 1$/]);
   await expect(panel(page, 'Call a method')).toContainText(`needs the role publish:app/${app}`);
@@ -164,6 +172,31 @@ test('the editor applies a script, and a rollback restores it', async ({ page, s
   await expect(panel(page, 'What version 2 changed').getByRole('insertion')).toContainText('return 2');
   await confirm('Roll back', 5);
   expect(await answer()).toBe('2');
+});
+
+test('a pasted space makes no second actor, and a key with one looks different', async ({ page, secured, signIn }) => {
+  const app = 'spaced';
+  await apply(secured.client, app);
+  await call(secured.client, app, 'add', '{"n": 1}');
+  await call(secured.client, app, 'add', '{"n": 2}', 'ada ');
+  await signIn(`read:app/${app}`);
+  for (const [typed, shown, total] of [
+    ['ada ', 'ada', 1],
+    ['"ada "', '"ada "', 2],
+  ] as const) {
+    await page.goto(url('app', { name: app, tab: 'actors' }));
+    await expect(panel(page, 'Keys of counter').getByRole('link')).toHaveText(['ada', '"ada "']);
+    await page.getByLabel('Key', { exact: true }).fill(typed);
+    await button(page, 'Open').click();
+    await expect(panel(page, 'State')).toContainText(`total: ${total}`);
+    await expect(page.getByRole('heading', { level: 1 }).locator('bdi')).toHaveText(shown);
+  }
+});
+
+test('a key can be typed as it is shown', () => {
+  const keys = ['ada', 'a da', 'ada ', ' ada', 'ada  ', 'a  da', 'ada\u00a0', '"ada"', '"ada ', markup];
+  const rendered = keys.map((key) => showKey(key).replace(/\s+/g, ' ').trim());
+  expect(rendered.map(typedKey)).toEqual(keys);
 });
 
 test('values keep their digits and their types', () => {

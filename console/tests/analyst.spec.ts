@@ -17,6 +17,7 @@ test('every view that an analyst is offered works', async ({ page, signIn }) => 
   await page.goto('./');
   const views = page.getByRole('navigation', { name: 'Views' }).getByRole('link');
   const titles = [
+    'Grains',
     'SQL',
     'Outcomes',
     'Review queue',
@@ -25,6 +26,7 @@ test('every view that an analyst is offered works', async ({ page, signIn }) => 
     'Recommendations',
     'Live feed',
     'Subscriptions',
+    'Dead letters',
   ];
   await expect(views).toHaveText(titles);
   async function expectWorking() {

@@ -29,7 +29,7 @@ test('a tab opened in the background holds no stream until it is shown', async (
   page.on('request', (request) => request.url().includes('/v1/streams/') && streams.push(request.url()));
   await page.addInitScript(() => Object.defineProperty(document, 'hidden', { value: true, configurable: true }));
   await page.goto('tail');
-  await expect(page.getByRole('banner')).toContainText(/healthy|degraded/);
+  await expect(page.getByRole('banner')).toContainText(/healthy|degraded|needs attention/);
   expect(streams).toEqual([]);
 
   await page.evaluate(() => {

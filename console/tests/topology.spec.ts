@@ -75,6 +75,13 @@ test('stopping a drain cancels it', async ({ page }) => {
   await expect(page.getByRole('dialog')).toHaveCount(0);
 });
 
+test('a drained node has no drain to stop', async ({ page }) => {
+  const nodes = [{ id: '1' }, { id: '2', drain: 'DRAIN_STATE_OVER' }, { id: '3', drain: 'DRAIN_STATE_LEFT' }];
+  await page.route('**/ListNodes', (route) => route.fulfill({ json: { nodes } }));
+  await page.goto('cluster');
+  await expect(panel(page, 'Nodes').getByRole('button')).toHaveText(['Drain…']);
+});
+
 test('a killed node is reported, and its own console reconnects without losing messages', async ({
   page,
   context,

@@ -9,6 +9,14 @@ const windowSeconds = 300;
 export const isUp = (node: Node) => node.status === 'NODE_STATUS_UP';
 export const nodeName = (node: Pick<Node, 'id' | 'name'>) => node.name || `node ${node.id}`;
 
+/** Grades a status. The API's health does not tell an outage from a lost replica, and ignores warnings. */
+export function grade({ health, shards = 0, shardsLed = 0, shardsUnavailable, warnings = [] }: ClusterStatus) {
+  const quorumLost = warnings.some(({ condition }) => condition === 'quorum_lost');
+  if (quorumLost || shardsUnavailable || shardsLed < shards) return { tone: 'bad', text: 'shards unavailable' };
+  if (health !== 'CLUSTER_HEALTH_HEALTHY') return { tone: 'warn', text: 'degraded' };
+  return warnings.length ? { tone: 'warn', text: 'needs attention' } : { tone: 'good', text: 'healthy' };
+}
+
 /** Polls the cluster for as long as the console is open. Nodes keep no history, so this is where the charts' is. */
 export class Cluster {
   samples = $state.raw<{ time: number; work: Record<Int64, ShardLoad | undefined> }[]>([]);

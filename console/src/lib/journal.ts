@@ -1,5 +1,7 @@
 import { call, hasCode } from './api';
+import { words } from './format';
 import type { HistoryRecord, Int64, JsonObject, Paged } from './messages';
+import { pause } from './resource.svelte';
 
 const format = 'STATE_FORMAT_JSON';
 const maxPage = 1000n;
@@ -41,6 +43,31 @@ export async function range(grain: string, from: bigint, to: bigint, signal: Abo
     from = BigInt(page.records.at(-1)!.seq) + 1n;
   }
   return all;
+}
+
+/** Waits for a record after a seq. */
+export async function awaitRecord(
+  grain: string,
+  after: bigint,
+  wanted: (r: HistoryRecord) => unknown,
+  signal: AbortSignal,
+) {
+  for (;;) {
+    const page = await history(grain, { fromSeq: String(after + 1n) }, signal);
+    const found = page.records.find(wanted);
+    if (found) return found;
+    after = BigInt(page.records.at(-1)?.seq ?? after);
+    if (!page.nextPageToken) await pause(1000);
+  }
+}
+
+/** Returns how a turn ended. An actor's turn is folded even if its script fails or rejects the call. */
+export function outcomeOf({ outcome, reason, value }: HistoryRecord) {
+  const script: { status?: string; reason?: string } | undefined =
+    value?.type === 'granary.actor.v1.Outcome' ? value.payload : undefined;
+  return script?.status === 'STATUS_FAILED' || script?.status === 'STATUS_REJECTED'
+    ? { name: words(script.status, 'STATUS_'), reason: script.reason }
+    : { name: words(outcome, 'RECORD_OUTCOME_'), reason };
 }
 
 /** Looks for a record around a journal time. It goes both ways, because the clocks of shards differ. */

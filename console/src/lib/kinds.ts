@@ -1,10 +1,29 @@
-import { call } from './api';
+import { createContext } from 'svelte';
+import { call, isTransient } from './api';
+import { type App, callApps } from './apps';
 import type { Kind } from './messages';
+import type { Resource } from './resource.svelte';
+import { may, ownApps } from './roles';
+
+/** The shell loads the kinds once for all views. */
+export const [getKinds, setKinds] = createContext<Resource<Kind[]>>();
 
 /** Returns the kinds, with Granary's own helpers last. */
 export async function listKinds(signal: AbortSignal): Promise<Kind[]> {
   const { kinds = [] } = await call<{ kinds?: Kind[] }>('KindService/List', {}, signal);
   return kinds.toSorted((a, b) => Number(a.name.startsWith('granary.')) - Number(b.name.startsWith('granary.')));
+}
+
+/** Returns the apps whose grains and streams the user may read. A binary may lack the kinds of apps. */
+export async function appNames(signal: AbortSignal): Promise<string[]> {
+  if (!may('read')) return ownApps();
+  try {
+    const { apps = [] } = await callApps<{ apps?: App[] }>('ListApps', {}, signal);
+    return apps.map(({ name }) => name);
+  } catch (error) {
+    if (isTransient(error)) throw error;
+    return [];
+  }
 }
 
 /** Splits "kind/key". The key may contain slashes. */

@@ -21,7 +21,16 @@ export interface ClusterStatus {
   shards?: number;
   shardsLed?: number;
   shardsUnderReplicated?: number;
+  shardsUnavailable?: number;
   moves?: number;
+  warnings?: Warning[];
+}
+
+export interface Warning {
+  condition: string;
+  subject?: string;
+  message: string;
+  remedy?: string;
 }
 
 export interface ShardLoad {
@@ -58,12 +67,15 @@ export interface Shard {
 export interface MessageType {
   name: string;
   example?: string;
+  adminOnly?: boolean;
 }
 
 export interface Kind {
   name: string;
   description?: string;
   state?: string;
+  /** How long its grains remember an event's id, as in "86400s". */
+  idWindow: string;
   events?: MessageType[];
   queries?: MessageType[];
 }

@@ -4,6 +4,7 @@
   import Load from '../../components/Load.svelte';
   import Panel from '../../components/Panel.svelte';
   import { getApp } from '../../lib/apps';
+  import { showKey } from '../../lib/keys';
   import { Resource } from '../../lib/resource.svelte';
   import { may } from '../../lib/roles';
   import { link, param } from '../../lib/router';
@@ -16,6 +17,7 @@
   const app = new Resource((signal) => getApp(name.app, signal), { every: 5 });
   /** The number of calls made here. Each reloads the state and the history. */
   let called = $state(0);
+  let statePanel = $state<State>();
 </script>
 
 <h1>
@@ -23,7 +25,7 @@
     href={link('app', { name: name.app, tab: 'actors', actor: name.actor })}
   >
     {name.actor}
-  </a><span class="muted">/</span><bdi>{name.key}</bdi>
+  </a><span class="muted">/</span><bdi>{showKey(name.key)}</bdi>
 </h1>
 <Load from={app}>
   {#snippet children({ active })}
@@ -33,7 +35,7 @@
     {const readable = $derived(active?.source !== undefined)}
     <div class="split">
       {#if readable}
-        <State {name} {called} />
+        <State {name} {called} bind:this={statePanel} />
       {:else}
         <p class="notice muted">The state and the past calls need the role read:{scope}.</p>
       {/if}
@@ -50,6 +52,6 @@
         {/if}
       </Panel>
     </div>
-    {#if readable}<Calls {name} {called} />{/if}
+    {#if readable}<Calls {name} {called} onpick={() => statePanel?.reveal()} />{/if}
   {/snippet}
 </Load>

@@ -3,9 +3,12 @@
   import { SvelteMap } from 'svelte/reactivity';
   import Json from '../../components/Json.svelte';
   import Problem from '../../components/Problem.svelte';
-  import { type ActorName, callActors, type Method } from '../../lib/actors';
-  import { ApiError, isTransient, messageOf, newEventId } from '../../lib/api';
+  import Repeat from '../../components/Repeat.svelte';
+  import ScriptText from '../../components/ScriptText.svelte';
+  import { actorKind, type ActorName, callActors, type Method } from '../../lib/actors';
+  import { ApiError, messageOf } from '../../lib/api';
   import { Action } from '../../lib/resource.svelte';
+  import { Unconfirmed, type Write } from '../../lib/unconfirmed.svelte';
   import { argumentsOf, parseVerbatim } from './values';
 
   const { name, method, oncalled }: { name: ActorName; method: Method; oncalled: () => void } = $props();
@@ -23,21 +26,20 @@
 
   const action = new Action();
   let result = $state<string>();
-  /** A call that may have taken effect. Its key is used again, unless the user edits the arguments. */
-  let unconfirmed = $state.raw<{ requestId: string; json?: string }>();
-  const repeats = $derived(unconfirmed !== undefined && unconfirmed.json === args.json);
-  const rejected = $derived(action.error instanceof ApiError && action.error.details.reason === 'REJECTED');
+  const unconfirmed = $derived(new Unconfirmed(`${actorKind}/${name.app}/${name.actor}/${name.key}`));
+  const reason = $derived(action.error instanceof ApiError ? action.error.details.reason : undefined);
 
-  async function submit(event: SubmitEvent) {
-    event.preventDefault();
-    if (action.busy || !args.json) return;
-    const sent = repeats ? unconfirmed : { requestId: newEventId(), json: args.json };
-    result = undefined;
-    await action.run(async () => {
-      result = (await callActors<{ json: string }>('CallActor', { ...name, method: method.name, ...sent })).json;
+  const send = (write: Write) =>
+    action.run(async () => {
+      const request = { ...name, method: write.name, json: write.json };
+      const attempt = (requestId: string) => callActors<{ json: string }>('CallActor', { ...request, requestId });
+      result = undefined;
+      result = (await unconfirmed.send(write, attempt).finally(oncalled)).json;
     });
-    unconfirmed = isTransient(action.error) ? sent : undefined;
-    oncalled();
+
+  function submit(event: SubmitEvent) {
+    event.preventDefault();
+    if (args.json) void send({ name: method.name, json: args.json });
   }
 </script>
 
@@ -66,17 +68,18 @@
   {#if parameters.length}<p class="muted">Enter each value as JSON. Any other text is sent as a string.</p>{/if}
   <Problem error={args.error} />
   <div class="row">
-    <button class="primary" aria-disabled={action.busy || !args.json}>{repeats ? 'Repeat call' : 'Call'}</button>
+    <button class="primary" aria-disabled={action.busy || !args.json}>Call</button>
     <bdi class="grow mono muted wrap">{args.json}</bdi>
   </div>
   <div aria-live="polite">
     {#if action.busy}
       <p class="muted">Waiting for the result…</p>
-    {:else if rejected}
+    {:else if reason === 'REJECTED'}
       <p class="notice warn"><strong>Rejected:</strong> <bdi>{messageOf(action.error)}</bdi></p>
+    {:else if reason === 'SCRIPT_FAILED' || reason === 'STEP_FAILED'}
+      <p class="notice bad" role="alert"><ScriptText app={name.app} text={messageOf(action.error)} /></p>
     {:else if action.error}
       <Problem error={action.error} />
-      {#if repeats}<p class="muted">Repeating the call gets its result, and does not run it twice.</p>{/if}
     {:else if result}
       <div class="notice">
         <strong>Result</strong>
@@ -84,6 +87,7 @@
       </div>
     {/if}
   </div>
+  <Repeat {unconfirmed} noun="call" busy={action.busy} {send} />
 </form>
 
 <style>

@@ -4,6 +4,7 @@
   import Load from '../../components/Load.svelte';
   import Pager from '../../components/Pager.svelte';
   import Panel from '../../components/Panel.svelte';
+  import ScriptText from '../../components/ScriptText.svelte';
   import Table from '../../components/Table.svelte';
   import Time from '../../components/Time.svelte';
   import { type ActorName, callActors } from '../../lib/actors';
@@ -25,7 +26,7 @@
     effects?: string[];
   }
 
-  const { name, called }: { name: ActorName; called: number } = $props();
+  const { name, called, onpick }: { name: ActorName; called: number; onpick: () => void } = $props();
   const beforeSeq = $derived(param('page') || undefined);
   const page = new Resource(
     (signal) => {
@@ -62,7 +63,9 @@
           {const shown = $derived(expanded === call.seq ? lines : lines.slice(0, linesShown))}
           <tr class={{ selected: call.seq === param('seq') }}>
             <td class="prose">
-              <a href={amend({ seq: call.seq })} aria-label="State after record {call.seq}">{call.seq}</a>
+              <a href={amend({ seq: call.seq })} aria-label="State after record {call.seq}" onclick={onpick}>
+                {call.seq}
+              </a>
               <span class="muted"><Time at={call.time} /></span>
               {#if call.version}<div class="muted">version {call.version}</div>{/if}
             </td>
@@ -70,7 +73,11 @@
             <td class="wrap"><strong>{call.method}</strong><Json verbatim value={call.json ?? '{}'} /></td>
             <td class="wrap">
               <span class={['badge', tones[call.outcome] ?? 'muted']}>{call.outcome}</span>
-              <Json verbatim value={call.result ?? call.reason ?? ''} />
+              {#if call.outcome === 'failed'}
+                <p class="mono"><ScriptText app={name.app} text={call.reason ?? ''} /></p>
+              {:else}
+                <Json verbatim value={call.result ?? call.reason ?? ''} />
+              {/if}
             </td>
             <td class="wrap">
               {#each shown as line, i (i)}<Json verbatim value={line} />{/each}

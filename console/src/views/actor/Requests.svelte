@@ -6,6 +6,7 @@
   import { actorLink, splitActor } from '../../lib/actors';
   import type { App } from '../../lib/apps';
   import { integer } from '../../lib/format';
+  import { showKey } from '../../lib/keys';
   import { elapsed } from '../entity/features';
   import { requestRows, waitingText } from './requests';
 
@@ -44,7 +45,9 @@
             {#if lastFailure}
               <p class="prose">
                 The latest was <code><bdi>{lastFailure.method}</bdi></code> of
-                <a href={actorLink(splitActor(`${app.name}/${lastFailure.key}`))}><bdi>{lastFailure.key}</bdi></a>
+                <a href={actorLink(splitActor(`${app.name}/${lastFailure.key}`))}>
+                  <bdi>{showKey(lastFailure.key)}</bdi>
+                </a>
                 at <Time at={lastFailure.time} />: <bdi class="mono">{lastFailure.reason}</bdi>
               </p>
             {/if}

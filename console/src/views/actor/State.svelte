@@ -21,9 +21,15 @@
   );
   const json = $derived(actor.value?.json ?? '{}');
   const value = $derived(parseVerbatim(json));
+
+  let box: HTMLElement;
+  export function reveal() {
+    box.focus({ preventScroll: true });
+    if (box.getBoundingClientRect().top < 0) box.scrollIntoView();
+  }
 </script>
 
-<div class="stack">
+<div class="stack" tabindex="-1" bind:this={box}>
   <Panel title={actor.value?.atSeq ? `State after record ${actor.value.atSeq}` : 'State'}>
     {#snippet tools()}
       {#if atSeq}<a href={amend({ seq: '' })}>Show the present state</a>{/if}
@@ -39,3 +45,10 @@
   </Panel>
   {#if actor.value}<Waits app={name.app} actor={actor.value} past={!!actor.value.atSeq} />{/if}
 </div>
+
+<style>
+  [tabindex] {
+    outline: none;
+    scroll-margin-top: 60px;
+  }
+</style>

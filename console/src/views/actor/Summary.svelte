@@ -1,12 +1,13 @@
 <!-- @component The types of an app's actors, with their methods and failures. -->
 <script lang="ts">
   import Panel from '../../components/Panel.svelte';
+  import ScriptText from '../../components/ScriptText.svelte';
   import Table from '../../components/Table.svelte';
   import Time from '../../components/Time.svelte';
-  import { actorKind, actorLink, type ActorSpec, type Failure, signature } from '../../lib/actors';
+  import { actorLink, type ActorSpec, type Failure, signature } from '../../lib/actors';
   import type { App } from '../../lib/apps';
   import { count, integer, shorten } from '../../lib/format';
-  import { may } from '../../lib/roles';
+  import { showKey } from '../../lib/keys';
   import { link } from '../../lib/router';
   import { elapsed } from '../entity/features';
 
@@ -16,8 +17,8 @@
 {#snippet failure(title: string, actor: string, { time, key, method, reason }: Failure)}
   <p class="prose">
     {title} at <Time at={time} />, in <code>{method}</code> of
-    <a href={actorLink({ app: app.name, actor, key })}><bdi>{key}</bdi></a>:
-    <bdi class="mono">{reason}</bdi>
+    <a href={actorLink({ app: app.name, actor, key })}><bdi>{showKey(key)}</bdi></a>:
+    <span class="mono"><ScriptText app={app.name} text={reason} /></span>
   </p>
 {/snippet}
 
@@ -26,7 +27,8 @@
     {#if app.scriptsVersion !== app.active?.number}
       <span class="badge warn">the scripts of version {app.scriptsVersion} run</span>
     {/if}
-    {#if app.actors && may('read', actorKind)}<a href={link('dead-letters', { kind: actorKind })}>Dead letters</a>{/if}
+    <a href={link('tail', { stream: `app.actors/${app.name}` })}>Messages</a>
+    <a href={link('dead-letters', { app: app.name })}>Dead letters</a>
   {/snippet}
   <Table stacked rows={actors} key={(actor) => actor.name}>
     {#snippet head()}<th>Actor</th><th>Methods</th><th>Default state</th><th>Failures</th>{/snippet}

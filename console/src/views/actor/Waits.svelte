@@ -2,9 +2,11 @@
 <script lang="ts">
   import Json from '../../components/Json.svelte';
   import Panel from '../../components/Panel.svelte';
+  import ScriptText from '../../components/ScriptText.svelte';
   import Time from '../../components/Time.svelte';
   import { actorLink, type ActorRequest, type ActorState, splitActor } from '../../lib/actors';
   import { count, integer } from '../../lib/format';
+  import { showKey } from '../../lib/keys';
 
   const { app, actor, past }: { app: string; actor: ActorState; past: boolean } = $props();
   const { timers = [], requests = [], waiters, failedSteps = [] } = $derived(actor);
@@ -13,13 +15,14 @@
   let shown = $state(20);
 </script>
 
-{#snippet destination({ to, method, event, endpoint, id }: ActorRequest)}
+{#snippet destination({ to = '', method, event, endpoint, id }: ActorRequest)}
   {#if endpoint}
     Request <strong><bdi>{id}</bdi></strong> to the endpoint <strong>{endpoint}</strong>
   {:else if event}
     Event <strong>{event}</strong>
   {:else}
-    Call <strong><bdi>{method}</bdi></strong> of <a href={actorLink(splitActor(`${app}/${to}`))}><bdi>{to}</bdi></a>
+    Call <strong><bdi>{method}</bdi></strong> of
+    <a href={actorLink(splitActor(`${app}/${to}`))}><bdi>{showKey(to)}</bdi></a>
   {/if}
 {/snippet}
 
@@ -66,6 +69,8 @@
   </div>
   {#if waiters}<p class="pad rule">It owes a deferred result to {count(waiters, 'caller')}.</p>{/if}
   {#each failedSteps as failure, i (i)}
-    <p class="pad wrap"><span class="badge bad">failed step</span> <bdi class="mono">{failure}</bdi></p>
+    <p class="pad wrap">
+      <span class="badge bad">failed step</span> <span class="mono"><ScriptText {app} text={failure} /></span>
+    </p>
   {/each}
 </Panel>

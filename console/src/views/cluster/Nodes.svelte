@@ -12,6 +12,7 @@
   const { cluster }: { cluster: Cluster } = $props();
   let chosen = $state<Node>();
   let force = $state(false);
+  const isDrained = (node: Node) => !!node.drain && node.drain !== 'DRAIN_STATE_UNDER_WAY';
   const verb = (node: Node) => (node.drain ? 'Stop draining' : 'Drain');
 
   async function drain(node: Node) {
@@ -40,7 +41,7 @@
             <td>
               <span class={['badge', isUp(node) ? 'good' : 'bad']}>{words(node.status, 'NODE_STATUS_')}</span>
               {#if node.drain}<span class="badge warn">
-                  {node.drain === 'DRAIN_STATE_UNDER_WAY' ? 'draining' : 'drained'}
+                  {isDrained(node) ? 'drained' : 'draining'}
                 </span>{/if}
               {#if node.cordoned}<span class="badge warn">cordoned</span>{/if}
               {#if load?.refusesEvents}<span class="badge bad">refuses events</span>{/if}
@@ -53,13 +54,13 @@
             <td class="number" data-label="Memory">{load?.memoryBytes ? bytes(load.memoryBytes) : '–'}</td>
             <td class="number" data-label="Disk">{load ? bytes(load.diskBytes) : '–'}</td>
             {#if drainable}<td class="number">
-                <button
-                  class="small"
-                  aria-label="{verb(node)} {nodeName(node)}"
-                  onclick={() => ([chosen, force] = [node, false])}
-                >
-                  {verb(node)}…
-                </button>
+                {#if !isDrained(node)}<button
+                    class="small"
+                    aria-label="{verb(node)} {nodeName(node)}"
+                    onclick={() => ([chosen, force] = [node, false])}
+                  >
+                    {verb(node)}…
+                  </button>{/if}
               </td>{/if}
           </tr>
         {/snippet}

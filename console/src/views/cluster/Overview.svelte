@@ -3,7 +3,7 @@
   import Load from '../../components/Load.svelte';
   import Panel from '../../components/Panel.svelte';
   import { call } from '../../lib/api';
-  import { type Cluster, nodeName } from '../../lib/cluster.svelte';
+  import { type Cluster, grade, nodeName } from '../../lib/cluster.svelte';
   import { count, integer, latency, rate, sentence } from '../../lib/format';
   import type { Paged, Shard, ShardLoad } from '../../lib/messages';
   import { Resource } from '../../lib/resource.svelte';
@@ -12,6 +12,7 @@
   import HotGrains from './HotGrains.svelte';
   import Moves from './Moves.svelte';
   import Nodes from './Nodes.svelte';
+  import Warnings from './Warnings.svelte';
 
   const { cluster }: { cluster: Cluster } = $props();
   const pageToken = $derived(param('page'));
@@ -41,7 +42,7 @@
   <Load from={cluster.status}>
     {#snippet children(status)}
       <div class="pad stack">
-        <p class={['notice', status.health === 'CLUSTER_HEALTH_HEALTHY' ? 'good' : 'warn']} role="status">
+        <p class={['notice', grade(status).tone]} role="status">
           {sentence(status.sentence)}
         </p>
         <dl class="stats">
@@ -51,7 +52,9 @@
           </div>
           <div>
             <dt>Shards with a leader</dt>
-            <dd>{integer(status.shardsLed)} <small>of {integer(status.shards)}</small></dd>
+            <dd class={{ bad: status.shardsLed !== status.shards }}>
+              {integer(status.shardsLed)} <small>of {integer(status.shards)}</small>
+            </dd>
           </div>
           <div>
             <dt>Under-replicated</dt>
@@ -74,6 +77,7 @@
     {/snippet}
   </Load>
 </Panel>
+{#if cluster.status.value?.warnings}<Warnings warnings={cluster.status.value.warnings} />{/if}
 
 <div class="split level">
   {#each charts as { title, format, top, pick } (title)}

@@ -5,16 +5,24 @@
   import Json from '../../components/Json.svelte';
   import Panel from '../../components/Panel.svelte';
   import Problem from '../../components/Problem.svelte';
-  import { call, curl, isTransient, newEventId } from '../../lib/api';
+  import Repeat from '../../components/Repeat.svelte';
+  import { call, curl } from '../../lib/api';
   import { shortType } from '../../lib/format';
   import type { Int64, JsonObject, MessageType, Result } from '../../lib/messages';
   import { Action } from '../../lib/resource.svelte';
   import { param } from '../../lib/router';
+  import type { Unconfirmed, Write } from '../../lib/unconfirmed.svelte';
   import Field from './Field.svelte';
   import { newDraft, parseJson, type Shape, toJson } from './schema';
 
-  const { grain, isQuery, type, shape }: { grain: string; isQuery: boolean; type: MessageType; shape: Shape } =
-    $props();
+  interface Props {
+    grain: string;
+    isQuery: boolean;
+    type: MessageType;
+    shape: Shape;
+    unconfirmed: Unconfirmed;
+  }
+  const { grain, isQuery, type, shape, unconfirmed }: Props = $props();
   const method = $derived(isQuery ? 'GrainService/Query' : 'EventService/Ask');
   const atSeq = $derived(param('seq') || undefined);
 
@@ -23,17 +31,20 @@
   let raw = $state<string>();
   let response = $state.raw<{ result?: Result; seq?: Int64; json?: JsonObject }>();
   const action = new Action();
-  /** After a timeout the event may be journaled. Its id is kept for a retry, unless the user edits the event. */
-  let unconfirmed: { id: string; text?: string } | undefined;
 
-  function request(id?: string) {
-    const message = { grain, type: type.name, json: raw === undefined ? toJson(shape, draft) : parseJson(raw) };
+  const entered = (): Write => ({
+    name: type.name,
+    json: JSON.stringify((raw === undefined ? toJson(shape, draft) : parseJson(raw)) ?? {}),
+  });
+
+  function request({ name, json }: Write, id?: string) {
+    const message = { grain, type: name, json: JSON.parse(json) };
     return { ...(isQuery ? { ...message, atSeq } : { event: { ...message, id } }), format: 'STATE_FORMAT_JSON' };
   }
 
   const command = $derived.by(() => {
     try {
-      return { text: curl(method, request()) };
+      return { text: curl(method, request(entered())) };
     } catch (error) {
       return { problem: `Invalid JSON: ${(error as Error).message}` };
     }
@@ -45,14 +56,16 @@
     raw = raw === undefined ? JSON.stringify(start, null, 2) : undefined;
   }
 
-  async function submit(event: SubmitEvent) {
-    event.preventDefault();
-    await action.run(async () => {
+  const send = (write: Write) =>
+    action.run(async () => {
+      const attempt = (id?: string) => call<typeof response>(method, request(write, id));
       response = undefined;
-      if (!unconfirmed || unconfirmed.text !== command.text) unconfirmed = { id: newEventId(), text: command.text };
-      response = await call(method, request(unconfirmed.id));
+      response = await (isQuery ? attempt() : unconfirmed.send(write, attempt));
     });
-    if (!action.busy && !isTransient(action.error)) unconfirmed = undefined;
+
+  function submit(event: SubmitEvent) {
+    event.preventDefault();
+    void send(entered());
   }
 </script>
 
@@ -75,6 +88,7 @@
     </form>
   </Panel>
   <div class="stack">
+    {#if !isQuery}<Repeat {unconfirmed} noun="event" busy={action.busy} {send} />{/if}
     <Panel title="Response">
       <div aria-live="polite">
         {#if action.error}

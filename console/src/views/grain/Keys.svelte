@@ -9,6 +9,7 @@
   import Time from '../../components/Time.svelte';
   import { call } from '../../lib/api';
   import { integer } from '../../lib/format';
+  import { showKey, typedKey } from '../../lib/keys';
   import type { Int64, Paged } from '../../lib/messages';
   import { Resource } from '../../lib/resource.svelte';
   import { go, param } from '../../lib/router';
@@ -30,7 +31,7 @@
     href: (key: string) => string;
   }
   const { label, name, names, kind, prefix, placeholder, empty, listed = true, href }: Props = $props();
-  const wanted = $derived(prefix + param('key'));
+  const wanted = $derived(prefix + typedKey(param('key')));
   const pageToken = $derived(param('page'));
   const allowed = $derived(listed);
   const page = new Resource(async (signal) =>
@@ -39,7 +40,8 @@
 
   function open(event: SubmitEvent & { currentTarget: HTMLFormElement }) {
     event.preventDefault();
-    go(href(String(new FormData(event.currentTarget).get('key'))));
+    const key = typedKey(String(new FormData(event.currentTarget).get('key')));
+    if (key) go(href(key));
   }
 </script>
 
@@ -53,12 +55,12 @@
     {#snippet tools()}<Pager next={page.value?.nextPageToken} />{/snippet}
     <Load from={page}>
       {#snippet children({ grains = [] })}
-        <Table rows={grains} {empty}>
+        <Table rows={grains} key={({ grain }) => grain} {empty}>
           {#snippet head()}<th>Key</th><th class="number">Records</th><th class="number">Last record</th>{/snippet}
           {#snippet row({ grain, seq, time })}
             {const key = $derived(grain.slice(`${kind}/${prefix}`.length))}
             <tr class="pick">
-              <td class="wrap"><a href={href(key)}>{key}</a></td>
+              <td class="wrap"><a href={href(key)}>{showKey(key)}</a></td>
               <td class="number">{integer(seq)}</td>
               <td class="number muted"><Time at={time} /></td>
             </tr>

@@ -58,7 +58,7 @@
       <div class={record ? 'columns' : 'stack'}>
         {#if record}
           <div class="stack">
-            <Record {record} {plain} />
+            <Record {grain} {record} {plain} />
             <Panel title="Changes">
               <Table
                 rows={changes?.slice(0, maxChanges) ?? []}

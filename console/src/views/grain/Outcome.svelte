@@ -1,9 +1,11 @@
 <script lang="ts">
-  import { words } from '../../lib/format';
+  import { outcomeOf } from '../../lib/journal';
   import type { HistoryRecord } from '../../lib/messages';
 
   const { record }: { record: HistoryRecord } = $props();
-  const outcome = $derived(words(record.outcome, 'RECORD_OUTCOME_'));
+  const { name } = $derived(outcomeOf(record));
 </script>
 
-{#if outcome !== 'folded'}<span class={['badge', outcome === 'dead lettered' ? 'bad' : 'warn']}>{outcome}</span>{/if}
+{#if name !== 'folded'}
+  <span class={['badge', name === 'dead lettered' || name === 'failed' ? 'bad' : 'warn']}>{name}</span>
+{/if}

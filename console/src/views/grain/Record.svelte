@@ -2,39 +2,58 @@
   import GrainLink from '../../components/GrainLink.svelte';
   import Json from '../../components/Json.svelte';
   import Panel from '../../components/Panel.svelte';
+  import StreamLink from '../../components/StreamLink.svelte';
   import Time from '../../components/Time.svelte';
+  import { belongsToApps } from '../../lib/apps';
   import { clock, shortType } from '../../lib/format';
+  import { outcomeOf } from '../../lib/journal';
+  import { splitGrain } from '../../lib/kinds';
   import type { HistoryRecord, JsonObject } from '../../lib/messages';
   import { link } from '../../lib/router';
+  import { appStreams } from '../../lib/streams';
   import Outcome from './Outcome.svelte';
   import Plain from './Plain.svelte';
+  import Reason from './Reason.svelte';
 
   interface Props {
+    grain: string;
     record: HistoryRecord;
     plain: (type: string | undefined, json: JsonObject) => JsonObject | undefined;
   }
-  const { record, plain }: Props = $props();
+  const { grain, record, plain }: Props = $props();
   const parts = $derived([
     ['Payload', record.type, record.payload],
     ['Headers', undefined, record.headers],
     ['Reply', record.reply?.type, record.reply?.payload],
   ] as const);
   const near = $derived(record.time);
+  const { reason } = $derived(outcomeOf(record));
+
+  /** Names the part of a stream that a grain's messages are in. */
+  function ownPart(stream: string) {
+    const { kind, key } = splitGrain(grain);
+    return belongsToApps(kind) && appStreams.includes(stream) ? `${stream}/${key.split('/')[0]}` : stream;
+  }
 </script>
 
 <Panel title="Event {record.seq}: {shortType(record.type) || 'Repair'}">
   {#snippet tools()}<Outcome {record} />{/snippet}
   <div class="pad stack">
     <dl class="facts">
-      {#if record.reason}<dt>Reason</dt>
-        <dd class="bad">{record.reason}</dd>{/if}
+      {#if reason}<dt>Reason</dt>
+        <dd class="bad"><Reason {grain} text={reason} /></dd>{/if}
       <dt>Journaled</dt>
       <dd><Time at={record.time} /></dd>
       {#if record.eventTime}<dt>Event time</dt>
         <dd><Time at={record.eventTime} /></dd>{/if}
       {#if record.sender}
         <dt>Caused by</dt>
-        <dd><a href={link('follow', { grain: record.sender, position: record.cause, near })}>{record.sender}</a></dd>
+        <dd>
+          <GrainLink
+            name={record.sender}
+            href={link('follow', { grain: record.sender, position: record.cause, near })}
+          />
+        </dd>
       {/if}
       {#if record.reminder}<dt>Reminder</dt>
         <dd>{record.reminder}</dd>{/if}
@@ -61,12 +80,13 @@
             <p>
               {#if send}
                 Sent {shortType(send.type)} to
-                <a href={link('follow', { grain: send.grain, cause: record.position, type: send.type, near })}>
-                  {send.grain}
-                </a>
+                <GrainLink
+                  name={send.grain}
+                  href={link('follow', { grain: send.grain, cause: record.position, type: send.type, near })}
+                />
               {:else if publish}
                 Published {shortType(publish.type)} to
-                <a href={link('tail', { stream: publish.stream })}>{publish.stream}</a>
+                <StreamLink name={ownPart(publish.stream)} />
               {:else if remind}
                 Set a reminder for {shortType(remind.type)} at {clock(remind.due)}
               {:else if answer}

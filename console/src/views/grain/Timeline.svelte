@@ -6,7 +6,9 @@
   import Time from '../../components/Time.svelte';
   import { integer, shortType } from '../../lib/format';
   import { extent, max, min, range } from '../../lib/journal';
+  import { splitGrain } from '../../lib/kinds';
   import { Resource } from '../../lib/resource.svelte';
+  import { maySendTo } from '../../lib/roles';
   import { amend, param, replace } from '../../lib/router';
   import Moment from './Moment.svelte';
   import Outcome from './Outcome.svelte';
@@ -94,7 +96,11 @@
       <Moment {grain} {seq} bind:this={moment} />
     </div>
   {:else}
-    <p class="notice muted">This grain has no events. <a href={amend({ tab: 'event' })}>Send one</a>.</p>
+    <p class="notice muted">
+      This grain has no events. {#if maySendTo(splitGrain(grain).kind)}<a href={amend({ tab: 'event' })}>
+          Send one
+        </a>.{/if}
+    </p>
     <Moment {grain} seq={0n} />
   {/if}
 </Load>

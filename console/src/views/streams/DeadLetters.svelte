@@ -1,4 +1,5 @@
 <script lang="ts">
+  import { SvelteSet } from 'svelte/reactivity';
   import Choice from '../../components/Choice.svelte';
   import Confirm from '../../components/Confirm.svelte';
   import GrainLink from '../../components/GrainLink.svelte';
@@ -6,116 +7,111 @@
   import Pager from '../../components/Pager.svelte';
   import Panel from '../../components/Panel.svelte';
   import Problem from '../../components/Problem.svelte';
-  import Table from '../../components/Table.svelte';
-  import Time from '../../components/Time.svelte';
-  import { call } from '../../lib/api';
+  import { ApiError, call } from '../../lib/api';
   import { belongsToApps } from '../../lib/apps';
-  import { shortType } from '../../lib/format';
-  import { listKinds, splitGrain } from '../../lib/kinds';
-  import type { Int64, Paged, Result } from '../../lib/messages';
+  import { showKey } from '../../lib/keys';
+  import { appNames, getKinds } from '../../lib/kinds';
+  import type { Result } from '../../lib/messages';
   import { Action, Resource } from '../../lib/resource.svelte';
-  import { may } from '../../lib/roles';
+  import { mayReadSomeOf, mayReadSomeStream } from '../../lib/roles';
   import { param } from '../../lib/router';
+  import { type Letter, letterId, listingsOf, readLetters } from './letters';
+  import Letters from './Letters.svelte';
+  import Retried from './Retried.svelte';
 
-  type Letter = { grain: string; seq: Int64; time: string; type: string; reason?: string };
-
-  const kinds = new Resource(listKinds);
+  const kinds = getKinds();
+  const apps = new Resource(appNames);
   const kind = $derived(param('kind'));
-  const pageToken = $derived(param('page'));
+  const app = $derived(kind && !belongsToApps(kind) ? '' : param('app'));
+  const pageName = $derived(param('page'));
+  const readable = $derived(kinds.value?.map(({ name }) => name).filter(mayReadSomeOf));
   const page = new Resource(
-    (signal) =>
-      call<Paged & { deadLetters?: Letter[] }>('DeadLetterService/List', { kind, pageToken, pageSize: 50 }, signal),
-    { every: 5 },
+    async (signal) => readable && readLetters(listingsOf(readable, kind, app), pageName, signal),
+    { every: 5, pausePerLoad: 10 },
   );
 
-  const appScope = (grain: string) => (belongsToApps(splitGrain(grain).kind) ? `app/${grain.split('/')[1]}` : '');
+  const resolvedHere = new SvelteSet<string>();
+  const listed = $derived(new Set(page.value?.letters.map(letterId)));
+  /** One that is no longer listed may instead have moved to the next page. */
+  const isResolved = (letter: Letter) =>
+    resolvedHere.has(letterId(letter)) || (!listed.has(letterId(letter)) && !page.value?.next);
 
   let dropping = $state<Letter>();
-  let outcome = $state<{ text: string; grain: string; seq?: Int64; failure?: string }>();
+  /** With `refusal`, the dead letter had been resolved before. */
+  let outcome = $state.raw<{ letter: Letter; result?: Result; refusal?: string }>();
   const retrying = new Action();
 
-  const retry = ({ grain, seq }: Letter) =>
-    retrying.run(async () => {
-      outcome = undefined;
-      const { result } = await call<{ result: Result }>('DeadLetterService/Retry', { grain, seq });
-      const failure = result.status?.code ? result.status.message : undefined;
-      outcome = { text: failure ? 'The retry failed as' : 'Applied as', grain, seq: result.seq, failure };
-      page.reload();
-    });
-
-  async function drop({ grain, seq }: Letter) {
-    await call('DeadLetterService/Drop', { grain, seq });
-    outcome = { text: 'Dropped', grain, seq };
+  async function resolve(method: 'Retry' | 'Drop', letter: Letter) {
+    [outcome, retrying.error] = [undefined, undefined];
+    try {
+      const { grain, seq } = letter;
+      outcome = { letter, ...(await call<{ result?: Result }>(`DeadLetterService/${method}`, { grain, seq })) };
+    } catch (error) {
+      if (!(error instanceof ApiError && error.details.reason === 'NOT_OPEN')) throw error;
+      outcome = { letter, refusal: error.message };
+    }
+    resolvedHere.add(letterId(letter));
     page.reload();
   }
+  const orAll = (name: string) => name || 'All';
 </script>
 
 <h1>Dead letters</h1>
-<Choice
-  label="Kind"
-  name="kind"
-  value={kind}
-  options={['', ...(kinds.value?.map((k) => k.name) ?? [])]}
-  text={(name) => name || 'All'}
-/>
-<Problem error={retrying.error} />
-{#if outcome}
-  {const { text, grain, seq, failure } = $derived(outcome)}
-  <p class={['notice', failure ? 'warn' : 'good']} role="status">
-    {text}
-    <GrainLink name={grain} {seq} text="event {seq} of {grain}" />{failure ? `: ${failure}` : '.'}
-  </p>
-{/if}
+<div class="row">
+  <Choice label="Kind" name="kind" value={kind} options={['', ...(readable ?? [])]} text={orAll} />
+  {#if app || (apps.value?.length && (!kind || belongsToApps(kind)))}
+    <Choice label="App" name="app" value={app} options={['', ...(apps.value ?? [])]} text={orAll} />
+  {/if}
+</div>
 <Panel title="Events whose turn failed">
   {#snippet tools()}
-    <a href="subscriptions">Dead letters of subscriptions</a>
-    <Pager next={page.value?.nextPageToken} />
+    {#if mayReadSomeStream()}<a href="subscriptions">Dead letters of subscriptions</a>{/if}
+    <Pager next={page.value?.next} />
   {/snippet}
-  <Load from={page}>
-    {#snippet children({ deadLetters = [] })}
-      <Table stacked rows={deadLetters} key={(l) => `${l.seq} ${l.grain}`} empty="No open dead letters.">
-        {#snippet head()}<th>Time</th><th>Grain</th><th>Event</th><th>Reason</th><th>
-            <span class="hidden">Actions</span>
-          </th>{/snippet}
-        {#snippet row(letter)}
-          {const { grain, seq } = $derived(letter)}
-          <tr>
-            <td class="muted"><Time at={letter.time} /></td>
-            <td class="clip"><GrainLink name={grain} /></td>
-            <td><GrainLink name={grain} {seq} text="{seq}: {shortType(letter.type)}" /></td>
-            <td class="wrap">{letter.reason}</td>
-            <td class="number">
-              {#if may('admin', splitGrain(grain).kind) || may('admin', appScope(grain))}<button
-                  class="small"
-                  aria-label="Retry event {seq} of {grain}"
-                  onclick={() => retry(letter)}
-                >
-                  Retry
-                </button>
-                <button class="small" aria-label="Drop event {seq} of {grain}" onclick={() => (dropping = letter)}>
-                  Drop…
-                </button>{/if}
-            </td>
-          </tr>
-        {/snippet}
-      </Table>
-    {/snippet}
+  <Load from={kinds}>
+    <Load from={page}>
+      {#snippet children({ letters })}
+        <Letters
+          {letters}
+          {isResolved}
+          busy={retrying.busy}
+          onretry={(letter) => retrying.run(() => resolve('Retry', letter))}
+          ondrop={(letter) => (dropping = letter)}
+        />
+      {/snippet}
+    </Load>
   </Load>
 </Panel>
+
+<!-- Above the table, this would move its rows. -->
+<div class="outcome">
+  <Problem error={retrying.error} />
+  {#if outcome?.refusal}
+    <p class="notice warn" role="status">Nothing was done, because <bdi>{outcome.refusal}</bdi>.</p>
+  {:else if outcome?.result}
+    {#key outcome}<Retried grain={outcome.letter.grain} result={outcome.result} />{/key}
+  {:else if outcome}
+    {const { grain, seq } = $derived(outcome.letter)}
+    <p class="notice good" role="status">Dropped <GrainLink name={grain} {seq} text="event {seq} of {grain}" />.</p>
+  {/if}
+</div>
 
 {#if dropping}
   <Confirm
     title="Drop this dead letter?"
     verb="Drop"
-    act={() => drop(dropping!)}
+    act={() => resolve('Drop', dropping!)}
     onclose={() => (dropping = undefined)}
   >
-    <p>Event {dropping.seq} of <bdi>{dropping.grain}</bdi> stays in the history, but can no longer be retried.</p>
+    <p>
+      Event {dropping.seq} of <bdi>{showKey(dropping.grain)}</bdi> stays in the history, but can no longer be retried.
+    </p>
   </Confirm>
 {/if}
 
 <style>
-  td.wrap {
-    min-width: 240px;
+  .outcome {
+    position: sticky;
+    bottom: 12px;
   }
 </style>

@@ -3,44 +3,41 @@
   import Filter from '../../components/Filter.svelte';
   import Load from '../../components/Load.svelte';
   import { call } from '../../lib/api';
+  import { typedKey } from '../../lib/keys';
+  import { appNames } from '../../lib/kinds';
   import { Resource } from '../../lib/resource.svelte';
-  import { may, ownApps } from '../../lib/roles';
+  import { mayReadStream } from '../../lib/roles';
   import { param } from '../../lib/router';
+  import { appStreams } from '../../lib/streams';
   import Messages from './Messages.svelte';
 
   type Named = { name: string }[];
 
-  /** A role on an app reads only its part of these streams. */
-  const ownPrefix = (stream = '') =>
-    ['app.decisions', 'app.labels'].includes(stream) && !may('read', `stream/${stream}`) && ownApps().length
-      ? `${ownApps()[0]}/`
-      : '';
-
   const names = new Resource(async (signal) => {
-    const [{ streams = [] }, { topics = [] }] = await Promise.all([
+    const [{ streams = [] }, { topics = [] }, apps] = await Promise.all([
       call<{ streams?: Named }>('StreamService/List', {}, signal),
       call<{ topics?: Named }>('messaging.v1.TopicService/ListTopics', {}, signal),
+      appNames(signal),
     ]);
     return [...streams, ...topics]
-      .map(({ name }) => name)
-      .filter((name) => may('read', `stream/${name}`) || ownPrefix(name))
+      .flatMap(({ name }) => (appStreams.includes(name) ? [name, ...apps.map((app) => `${name}/${app}`)] : name))
+      .filter(mayReadStream)
       .sort();
   });
-  const stream = $derived(
-    param('stream') || names.value?.find((name) => name === 'fraud.alerts') || names.value?.at(0),
-  );
-  const prefix = $derived(param('prefix') || ownPrefix(stream));
+  const usual = (name: string) => name === 'fraud.alerts' || name.startsWith('app.decisions/');
+  const name = $derived(param('stream') || (names.value?.findLast(usual) ?? names.value?.at(0)));
+  const prefix = $derived(typedKey(param('prefix')));
 </script>
 
 <h1>Live feed</h1>
 <Load from={names}>
   {#snippet children(options)}
-    {#if stream}
+    {#if name}
       <div class="row">
-        <Choice label="Stream or topic" name="stream" value={stream} {options} />
-        <Filter label="Key prefix" name="prefix" placeholder={ownPrefix(stream) || 'Any'} />
+        <Choice label="Stream or topic" name="stream" value={name} {options} />
+        <Filter label="Key prefix" name="prefix" placeholder="Any" />
       </div>
-      {#key `${stream} ${prefix}`}<Messages {stream} {prefix} />{/key}
+      {#key `${name} ${prefix}`}<Messages {name} {prefix} />{/key}
     {:else}
       <p class="notice muted">You can read no stream or topic. Create one with <code>granary topic create</code>.</p>
     {/if}

@@ -6,13 +6,24 @@
   import Json from '../../components/Json.svelte';
   import Table from '../../components/Table.svelte';
   import Time from '../../components/Time.svelte';
+  import { actorLink, splitActor } from '../../lib/actors';
   import { shorten, shortType } from '../../lib/format';
+  import { showKey } from '../../lib/keys';
+  import { splitGrain } from '../../lib/kinds';
   import type { StreamMessage } from '../../lib/messages';
+  import { may } from '../../lib/roles';
+  import { splitStream } from '../../lib/streams';
   import { Tail } from '../../lib/tail.svelte';
 
-  const { stream, prefix }: { stream: string; prefix: string } = $props();
-  const tail = untrack(() => new Tail(stream, prefix));
+  const { name, prefix }: { name: string; prefix: string } = $props();
+  const { stream, app } = untrack(() => splitStream(name));
+  const scope = app ? `${app}/` : '';
+  const tail = untrack(() => new Tail(stream, scope + prefix));
   const open = new SvelteSet<string>();
+
+  /** Returns the actor that has published a message. Its grain is one of the app's outlets. */
+  const actorOf = ({ grain, key }: StreamMessage) =>
+    stream === 'app.actors' && grain && key ? `${splitGrain(grain).key.split('/')[0]}/${key}` : undefined;
 
   // A topic's payload is shown as it was published: parsing it could round its numbers.
   function text({ json, data, tombstone }: StreamMessage) {
@@ -25,10 +36,19 @@
   <Table stacked rows={tail.messages.toReversed()} key={(m) => m.id}>
     {#snippet head()}<th>Time</th><th>Key</th><th>Type</th><th>Payload</th>{/snippet}
     {#snippet row(m)}
+      {const actor = $derived(actorOf(m))}
+      <!-- The key is shown as the prefix selects it. -->
+      {const key = $derived(showKey((actor ?? m.key)?.slice(scope.length) || '–'))}
       <tr>
         <td class="muted"><Time at={m.time} /></td>
-        <td class="clip" title={m.key}>
-          {#if m.grain}<GrainLink name={m.grain} text={m.key} />{:else}{m.key ?? '–'}{/if}
+        <td class="clip" title={key}>
+          {#if actor && may('read', `app/${splitActor(actor).app}`)}
+            <a href={actorLink(splitActor(actor))}>{key}</a>
+          {:else if m.grain}
+            <GrainLink name={m.grain} text={key} />
+          {:else}
+            {key}
+          {/if}
         </td>
         <td class="muted">{shortType(m.type) || '–'}</td>
         <td class="payload">

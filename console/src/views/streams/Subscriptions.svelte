@@ -3,6 +3,7 @@
   import Load from '../../components/Load.svelte';
   import Pager from '../../components/Pager.svelte';
   import Panel from '../../components/Panel.svelte';
+  import StreamLink from '../../components/StreamLink.svelte';
   import Table from '../../components/Table.svelte';
   import Time from '../../components/Time.svelte';
   import { call } from '../../lib/api';
@@ -10,7 +11,7 @@
   import type { Int64 } from '../../lib/messages';
   import { localPage } from '../../lib/page';
   import { Resource } from '../../lib/resource.svelte';
-  import { link, param } from '../../lib/router';
+  import { param } from '../../lib/router';
 
   interface Status extends Partial<Record<'lag' | 'leased' | 'acked' | 'deadLettered', Int64>> {
     subscription: {
@@ -32,7 +33,7 @@
     (signal) => call<{ subscriptions?: Status[] }>('messaging.v1.SubscriptionService/ListSubscriptions', {}, signal),
     { every: 10 },
   );
-  const filter = $derived(param('filter'));
+  const filter = $derived(param('filter').trim());
   const matches = ({ subscription: s }: Status) => s.name.includes(filter) || s.stream.includes(filter);
   const page = $derived(localPage(list.value?.subscriptions?.filter(matches) ?? []));
 
@@ -72,16 +73,18 @@
         {const { name, stream, deadLetterTopic } = $derived(s.subscription)}
         <tr>
           <td class="clip"><strong>{name}</strong></td>
-          <td class="clip"><a href={link('tail', { stream })}>{stream}</a></td>
+          <td class="clip"><StreamLink name={stream} /></td>
           <td class="muted" title={s.consumers?.join(', ')}>{destination(s)}</td>
           <td class={['number', { warn: s.lag }]} data-label="Lag">{s.lagTruncated ? '≥ ' : ''}{integer(s.lag)}</td>
           <td class="number muted" data-label="Oldest waiting"><Time at={s.oldestTime} /></td>
           <td class="number" data-label="Leased">{integer(s.leased)}</td>
           <td class="number" data-label="Acked">{integer(s.acked)}</td>
           <td class="number" data-label="Dead letters">
-            {#if s.deadLettered}<a href={link('tail', { stream: deadLetterTopic })}>
-                {integer(s.deadLettered)}
-              </a>{:else}0{/if}
+            {#if s.deadLettered && deadLetterTopic}
+              <StreamLink name={deadLetterTopic} text={integer(s.deadLettered)} />
+            {:else}
+              {integer(s.deadLettered)}
+            {/if}
           </td>
           <td class={['wrap', s.lastError ? 'bad' : 'muted']} data-label="Last error">{s.lastError ?? '–'}</td>
         </tr>
