@@ -21,38 +21,71 @@ const maxCheckedItems = 1000
 func warnOfUnknownItems(ctx context.Context, a *cli.App, conn grpc.ClientConnInterface, s *appv1.Spec,
 	change *appv1.ChangeListsRequest,
 ) {
-	req := &appv1.GetFeaturesRequest{App: change.App, Entity: change.Name,
-		Keys: change.Keys[:min(len(change.Keys), maxCheckedItems)]}
-	for _, f := range spec.Find(s.GetEntities(), change.Name).GetFeatures() {
-		if f.Whole {
-			req.Features = append(req.Features, f.Name)
-		}
-	}
-	isRanked := slices.ContainsFunc(s.GetRank(), func(r *appv1.RankSpec) bool { return r.Each == change.Name })
-	if !isRanked || len(req.Features) == 0 {
+	if !slices.ContainsFunc(s.GetRank(), func(r *appv1.RankSpec) bool { return r.Each == change.Name }) {
 		return
 	}
-	res, _ := appv1.NewAppServiceClient(conn).GetFeatures(ctx, req) // the change has succeeded
-	hasValue := func(v *appv1.Value) bool {
-		list := v.GetListValue()
-		return v.GetKind() != nil && (list == nil || len(list.Values) > 0)
-	}
-	var unknown []string
-	for i, row := range res.GetRows() {
-		if !slices.ContainsFunc(row.Values, hasValue) {
-			unknown = append(unknown, req.Keys[i])
-		}
-	}
+	unknown := unknownItems(ctx, conn, s, change.Name, change.Keys)
 	hint := "a block hides only the " + change.Name + " with exactly that key, unless the ranking has \"product\""
 	hasProduct := func(r *appv1.RankSpec) bool { return r.Each == change.Name && r.Product != "" }
 	if i := slices.IndexFunc(s.Rank, hasProduct); i >= 0 {
 		unknown = withoutProducts(ctx, conn, s, s.Rank[i], unknown)
 		hint = "a block needs the exact key of one " + change.Name + ", or a value of " + s.Rank[i].Product
 	}
+	warnOfItems(a, unknown, hint)
+}
+
+// warnOfUnknownPins is [warnOfUnknownItems] for the new rows of a list that a ranking pins.
+func (l *namedList) warnOfUnknownPins(ctx context.Context, rows []*appv1.ListRow) {
+	if len(rows) == 0 {
+		return
+	}
+	status, err := fetch(ctx, l.conn, l.app)
+	if err != nil { // the change has succeeded
+		return
+	}
+	s := Newest(status).GetSpec()
+	i := slices.IndexFunc(s.GetRank(), func(r *appv1.RankSpec) bool { return spec.PinList(s, r).GetName() == l.name })
+	if i < 0 {
+		return
+	}
+	var keys []string
+	for _, row := range rows {
+		keys = append(keys, strings.TrimSpace(row.Key))
+	}
+	item := s.Rank[i].Each
+	warnOfItems(l.App, unknownItems(ctx, l.conn, s, item, keys), "a pin needs the exact key of one "+item)
+}
+
+func warnOfItems(a *cli.App, unknown []string, hint string) {
 	if len(unknown) > 0 {
 		fmt.Fprintf(a.Err, "warning: the catalogue has no values for %s, such as %q; %s\n", cli.Plural(len(unknown), "key"),
 			unknown[0], hint)
 	}
+}
+
+// unknownItems returns those of the first keys that an entity's catalogue lacks, or none if it cannot read one.
+func unknownItems(ctx context.Context, conn grpc.ClientConnInterface, s *appv1.Spec, entity string, keys []string,
+) (unknown []string) {
+	req := &appv1.GetFeaturesRequest{App: s.App, Entity: entity, Keys: keys[:min(len(keys), maxCheckedItems)]}
+	for _, f := range spec.Find(s.Entities, entity).GetFeatures() {
+		if f.Whole {
+			req.Features = append(req.Features, f.Name)
+		}
+	}
+	if len(req.Features) == 0 {
+		return nil
+	}
+	res, _ := appv1.NewAppServiceClient(conn).GetFeatures(ctx, req)
+	hasValue := func(v *appv1.Value) bool {
+		list := v.GetListValue()
+		return v.GetKind() != nil && (list == nil || len(list.Values) > 0)
+	}
+	for i, row := range res.GetRows() {
+		if !slices.ContainsFunc(row.Values, hasValue) {
+			unknown = append(unknown, req.Keys[i])
+		}
+	}
+	return unknown
 }
 
 // maxSearchedItems keeps the search for a product within seconds.

@@ -47,6 +47,8 @@ func namedListCommand(a *cli.App, t *cli.Target) *cobra.Command {
 		Long: `Shows the rows of a list that the app file declares under "lists", or changes them atomically. A change returns
 once every node uses it. Without arguments, the command is "granary app ls".
 
+If a key has a row, --add changes only the columns that it names, and null empties one.
+
 The file of a list without columns has one key on each line. With columns or --map, it is a CSV, JSON, xlsx or Parquet
 file with a column "key" and the list's columns.
 
@@ -105,7 +107,7 @@ func (l *namedList) run(cmd *cobra.Command, t *cli.Target, args []string) error 
 }
 
 func (l *namedList) edit(cmd *cobra.Command) error {
-	req := &appv1.EditListRequest{App: l.app, List: l.name, Remove: l.remove}
+	req := &appv1.EditListRequest{App: l.app, List: l.name, Remove: l.remove, Merge: true}
 	for _, text := range l.add {
 		row, err := parseRowFlag(text)
 		if err != nil {
@@ -117,6 +119,7 @@ func (l *namedList) edit(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
+	l.warnOfUnknownPins(cmd.Context(), req.Add)
 	return l.Result(map[string]uint32{"changed": r.Changed, "size": r.Size},
 		fmt.Sprintf("changed %s; %s has %s", cli.Plural(r.Changed, "row"), l.name, cli.Plural(r.Size, "row")))
 }
@@ -140,6 +143,7 @@ func (l *namedList) replace(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	l.warnOfUnknownPins(ctx, rows)
 	text := fmt.Sprintf("replaced %s with %s", l.name, cli.Plural(size, "row"))
 	if size < len(rows) {
 		text += fmt.Sprintf(" (%s; the last row of a key wins)", cli.Plural(len(rows)-size, "repeat"))

@@ -29,3 +29,20 @@ entities: {card: {key: card, features: {spent: {sum: payment.weight}}}}
 	s.expect("app apply - --wait", edited, "version 2 of pay is active")
 	c.AwaitFeatures("card", "c", map[string]any{"spent": int64(18)})
 }
+
+func TestAddKeepsColumnsAndWarnsOfAnUnknownPin(t *testing.T) {
+	t.Parallel()
+	server, c := testapp.Serve(t)
+	c.Apply(`
+app: shop
+events: {catalog: {fields: {item: string, stock: int}, replaces: true}, home: {fields: {user: string}}}
+entities:
+  user: {key: user, features: {visits: {count: home}}}
+  item: {key: item, features: {stock: {last: catalog.stock}}}
+lists: {top: {type: string, columns: {position: int, note: string}}}
+rank: {home: {each: item, from: request, score: item.stock, pin: lists.top}}`)
+	s := &session{t: t, dir: t.TempDir(), target: server.Addr()}
+	s.expect(`app list shop top --add {"key":"tent","position":2}`, "", `no values for 1 key, such as "tent"`)
+	s.expect(`app list shop top --add {"key":"tent","note":"sale"}`, "", "changed 1 row")
+	s.expect("app list shop top", "", `{"note":"sale","position":2}`)
+}

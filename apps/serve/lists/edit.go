@@ -1,14 +1,17 @@
 package lists
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/grains/app/plan"
+	"github.com/granary-dev/granary/grains/app/spec"
 	"github.com/granary-dev/granary/grains/app/table"
+	"github.com/granary-dev/granary/internal/excerpt"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
@@ -39,23 +42,35 @@ func (s *Service) Edit(ctx context.Context, req *appv1.EditListRequest) (*appv1.
 }
 
 func (s *Service) tryEdit(ctx context.Context, l *namedList, req *appv1.EditListRequest) (*pb.ListWritten, error) {
-	stored, rows, err := l.parseEdit(req)
+	t, err := s.loadTable(ctx, l.state)
 	if err != nil {
 		return nil, err
 	}
-	t, err := s.loadTable(ctx, l.state)
+	stored, rows, err := l.parseEdit(t, req)
+	if err != nil {
+		return nil, err
+	}
+	expected, err := l.checkSeen(t, req.Seen, rows)
 	if err != nil {
 		return nil, err
 	}
 	if table.NeedsCompaction(l.state) {
 		return &pb.ListWritten{Conflict: true}, s.compact(ctx, l, t)
 	}
-	edit := &pb.EditList{Spec: stored, Generation: l.state.GetGeneration(), Edits: t.Edits(rows)}
+	if req.Merge {
+		for _, row := range rows {
+			expected = append(expected, t.Row(row.Key))
+		}
+	}
+	edit := &pb.EditList{Spec: stored, Generation: l.state.GetGeneration(), Edits: t.Edits(rows),
+		Expected: t.Edits(table.Sorted(expected)), Write: newWrite(ctx)}
 	reply := &pb.ListWritten{}
 	return reply, s.askLists(ctx, l.app, "add", edit, reply)
 }
 
-func (l *namedList) parseEdit(req *appv1.EditListRequest) (stored *appv1.ListSpec, _ []table.Row, _ error) {
+// parseEdit returns the sorted rows that a request sets or removes in a table.
+func (l *namedList) parseEdit(t table.Table, req *appv1.EditListRequest,
+) (stored *appv1.ListSpec, _ []table.Row, _ error) {
 	switch {
 	case len(req.Add) == 0:
 	case l.undeclared != nil:
@@ -64,25 +79,43 @@ func (l *namedList) parseEdit(req *appv1.EditListRequest) (stored *appv1.ListSpe
 		return nil, nil, answer.Invalid(InvalidList, "list",
 			"the rows of %s were stored with another type or ignore_case; replace or clear the list first", req.List)
 	}
-	var removed []table.Row
+	rows := map[string]table.Row{}
 	for i, text := range req.Remove {
 		key, err := table.ParseKey(l.Stored, text)
 		if err != nil {
 			return nil, nil, answer.Invalid(InvalidList, fmt.Sprintf("remove[%d]", i), "%v", err)
 		}
-		removed = append(removed, table.Row{Key: key})
+		rows[key] = table.Row{Key: key}
+	}
+	earlier := func(key string) table.Row {
+		if !req.Merge {
+			return table.Row{}
+		}
+		return cmp.Or(rows[key], t.Row(key))
 	}
 	format := l.Extended()
-	added, err := parseRows(format, "add", req.Add)
-	return format.Stored, table.Sorted(slices.Concat(removed, added)), err
+	for i, added := range req.Add {
+		row, err := format.Merge(added, earlier)
+		if err == nil {
+			err = l.checkPin(format, row)
+		}
+		if err != nil {
+			return nil, nil, answer.Invalid(InvalidList, fmt.Sprintf("add[%d]", i), "%v", err)
+		}
+		rows[row.Key] = row
+	}
+	return format.Stored, table.Sorted(slices.Collect(maps.Values(rows))), nil
 }
 
-func parseRows(format plan.ListFormat, field string, rows []*appv1.ListRow) ([]table.Row, error) {
-	parsed, err := format.ParseAll(rows)
-	if bad, ok := errors.AsType[*plan.RowError](err); ok {
-		return nil, answer.Invalid(InvalidList, fmt.Sprintf("%s[%d]", field, bad.Index), "%v", bad.Err)
+// checkPin refuses a row that a ranking would skip.
+func (l *namedList) checkPin(format plan.ListFormat, row table.Row) error {
+	if !l.pins {
+		return nil
 	}
-	return parsed, err
+	if position, _ := format.Values(row)[spec.Position].(int64); position < 1 {
+		return fmt.Errorf("key %q: the list pins items, so position must be a whole number from 1", excerpt.Of(row.Key))
+	}
+	return nil
 }
 
 // compact merges the edits of a list into its parts. It only pauses if another call may be doing that.

@@ -34,6 +34,8 @@ import (
 const (
 	InvalidList = "INVALID_LIST"
 	UnknownList = "UNKNOWN_LIST"
+	// ListChanged refuses a write whose caller has seen another state.
+	ListChanged = "LIST_CHANGED"
 )
 
 // Service reads and changes the block lists, allow lists and named lists of apps.
@@ -98,8 +100,7 @@ func (s *Service) Change(ctx context.Context, req *appv1.ChangeListsRequest) (*a
 	}
 	slices.Sort(change.Keys)
 	change.Keys = slices.Compact(change.Keys)
-	reply := &pb.ListsChanged{}
-	err = s.askLists(ctx, req.App, "keys", change, reply)
+	reply, err := s.changeIfSeen(ctx, req, change)
 	if err != nil {
 		return nil, err
 	}

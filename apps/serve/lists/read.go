@@ -3,6 +3,7 @@ package lists
 import (
 	"cmp"
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/granary-dev/granary/actors"
@@ -99,6 +100,8 @@ type namedList struct {
 	deletions uint32
 	// undeclared is the error for adding rows, if the app no longer has the list.
 	undeclared error
+	// pins is set if a ranking takes positions from the list.
+	pins bool
 	// scopes is nil unless the list is built in.
 	scopes *plan.App
 }
@@ -134,6 +137,10 @@ func (s *Service) openList(ctx context.Context, appName, name string) (*namedLis
 		declared, l.scopes = table.BuiltInSpec(name), a.App
 		l.state = table.BuiltInAt(l.all, s.apps.Now().UnixMicro()).Unexpired(name)
 	}
+	newest := a.Newest().Spec
+	l.pins = slices.ContainsFunc(newest.Rank, func(r *appv1.RankSpec) bool {
+		return spec.PinList(newest, r).GetName() == name
+	})
 	if declared == nil {
 		l.undeclared = registry.Unknown(UnknownList, "list", name, spec.Names(a.Newest().Spec.Lists))
 	}
@@ -163,6 +170,9 @@ func (s *Service) Rows(ctx context.Context, req *appv1.GetListRowsRequest, curso
 		return nil, "", err
 	}
 	res := &appv1.GetListRowsResponse{Size: l.state.GetRows()}
+	if l.scopes == nil {
+		res.Revision = table.Revision(l.state)
+	}
 	if req.Find != "" {
 		if l.Stored.Cidr && !table.IsAddress(req.Find) {
 			return nil, "", answer.Invalid(InvalidList, "find", "is not an address or a range such as 203.0.113.0/24")

@@ -27,6 +27,8 @@ import (
 const (
 	// maxUploadPages can be released in one turn.
 	maxUploadPages = 1000
+	// errorTextRows is the size up to which the first request of an upload may have a whole error message.
+	errorTextRows = 100
 	// announcedBytes is the size from which nodes get prefetchTime to load a list before decisions need it.
 	announcedBytes = 1 << 20
 	prefetchTime   = 2 * app.MaxAge
@@ -78,20 +80,20 @@ func (s *Service) Replace(ctx context.Context, req *appv1.ReplaceListRequest) (*
 	if u.pages == 0 && len(req.Rows) > 0 && webPage.MatchString(req.Rows[0].GetKey()) {
 		return nil, answer.Invalid(InvalidList, "rows[0]", "is the start of a web page; download the list again")
 	}
-	rows, err := parseRows(plan.ListFormat{Declared: l.Declared, Stored: l.Declared}, "rows", req.Rows)
+	rows, err := l.parseRows(req.Rows)
 	if err != nil {
 		return nil, err
 	}
-	if req.More {
-		return s.storePages(ctx, l, u, rows)
-	}
-	if u.pages == 0 {
+	if u.pages == 0 && (!req.More || len(rows) <= errorTextRows) {
 		err = s.refuseErrorText(ctx, l, req.Rows)
 		if err != nil {
 			return nil, err
 		}
 	}
-	size, err := s.finishUpload(ctx, l, u, rows)
+	if req.More {
+		return s.storePages(ctx, l, u, rows)
+	}
+	size, err := s.finishUpload(ctx, l, u, rows, req.SeenRevision)
 	if err == nil && size == 0 {
 		err = s.noteCleared(ctx, req.App, req.List)
 	}
@@ -99,6 +101,20 @@ func (s *Service) Replace(ctx context.Context, req *appv1.ReplaceListRequest) (*
 		return nil, err
 	}
 	return &appv1.ReplaceListResponse{Size: size}, s.awaitNodes(ctx, req.App)
+}
+
+func (l *namedList) parseRows(rows []*appv1.ListRow) (_ []table.Row, err error) {
+	format, parsed := plan.ListFormat{Declared: l.Declared, Stored: l.Declared}, make([]table.Row, len(rows))
+	for i, row := range rows {
+		parsed[i], err = format.Parse(row)
+		if err == nil {
+			err = l.checkPin(format, parsed[i])
+		}
+		if err != nil {
+			return nil, answer.Invalid(InvalidList, fmt.Sprintf("rows[%d]", i), "%v", err)
+		}
+	}
+	return parsed, nil
 }
 
 // refuseErrorText catches a failed download. A list may have such phrases as keys, so it refuses only a new one that
@@ -142,7 +158,7 @@ func (s *Service) storePages(ctx context.Context, l *namedList, u upload, rows [
 // startPacking admits one call at a time, because each holds a whole list in memory.
 func (s *Service) startPacking() bool { return s.packing.CompareAndSwap(false, true) }
 
-func (s *Service) finishUpload(ctx context.Context, l *namedList, u upload, last []table.Row,
+func (s *Service) finishUpload(ctx context.Context, l *namedList, u upload, last []table.Row, seen string,
 ) (size uint32, _ error) {
 	for !s.startPacking() {
 		err := s.pause(ctx, packingPoll)
@@ -151,7 +167,7 @@ func (s *Service) finishUpload(ctx context.Context, l *namedList, u upload, last
 		}
 	}
 	defer s.packing.Store(false)
-	install := &pb.InstallList{List: &pb.NamedList{Spec: l.Declared}}
+	install := &pb.InstallList{List: &pb.NamedList{Spec: l.Declared}, ExpectedRevision: seen, Write: newWrite(ctx)}
 	for i := range u.pages {
 		install.Pages = append(install.Pages, l.pageKey(u, i))
 	}
@@ -159,11 +175,21 @@ func (s *Service) finishUpload(ctx context.Context, l *namedList, u upload, last
 	if err != nil {
 		return 0, err
 	}
-	reply, err := s.install(ctx, l, install, table.Sorted(append(rows, last...)))
-	if reply.GetConflict() {
+	rows = table.Sorted(append(rows, last...))
+	if l.isAt(seen) {
+		reply, err := s.install(ctx, l, install, rows)
+		if !reply.GetConflict() {
+			return reply.GetRows(), err
+		}
+		l, err = s.openList(ctx, l.app, l.Declared.Name)
+		if err != nil {
+			return 0, err
+		}
+	}
+	if l.isAt(seen) {
 		return 0, answer.Outcome(actors.Unavailable, "storing the list took too long; try again")
 	}
-	return reply.GetRows(), err
+	return uint32(len(rows)), s.refuseOtherRows(ctx, l, install.List.Spec, rows)
 }
 
 func (s *Service) readPages(ctx context.Context, l *namedList, keys []string) (rows []table.Row, _ error) {

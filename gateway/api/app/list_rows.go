@@ -21,11 +21,11 @@ var (
 )
 
 func (s *Service) editList(ctx context.Context, req *appv1.EditListRequest) (*appv1.EditListResponse, error) {
-	return s.Apps.Lists.Edit(ctx, req)
+	return s.Apps.Lists.Edit(s.withAuthor(ctx), req)
 }
 
 func (s *Service) replaceList(ctx context.Context, req *appv1.ReplaceListRequest) (*appv1.ReplaceListResponse, error) {
-	return s.Apps.Lists.Replace(ctx, req)
+	return s.Apps.Lists.Replace(s.withAuthor(ctx), req)
 }
 
 func (s *Service) getListRows(ctx context.Context, req *appv1.GetListRowsRequest) (*appv1.GetListRowsResponse, error) {
@@ -66,12 +66,15 @@ func parseListEdit(r *http.Request, body []byte, req *appv1.EditListRequest) err
 	var in struct {
 		Add    appjson.ListRows
 		Remove []string
+		Merge  bool
 	}
 	err := decodeStrictly(trimBody(body), &in)
 	if err != nil {
-		return answer.Invalid(answer.MalformedRequest, "body", `want {"add": [ROW], "remove": [STRING]}: %v`, err)
+		return answer.Invalid(answer.MalformedRequest, "body",
+			`want {"add": [ROW], "remove": [STRING], "merge": BOOL}: %v`, err)
 	}
-	req.App, req.List, req.Add, req.Remove = r.PathValue("app"), r.PathValue("name"), in.Add, in.Remove
+	req.App, req.List = r.PathValue("app"), r.PathValue("name")
+	req.Add, req.Remove, req.Merge = in.Add, in.Remove, in.Merge
 	_, err = parseQuery(r.URL.RawQuery)
 	return err
 }

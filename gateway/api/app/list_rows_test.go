@@ -73,6 +73,7 @@ func TestErrorTextDoesNotReplaceAList(t *testing.T) {
 	w, _ := serveListingShop(t)
 	const replace = "POST /lists/names/replace"
 	w.expect(replace, `{"rows":["404: Not Found"]}`, 400, "an error message")
+	w.expect(replace, `{"rows":["404: Not Found"],"more":true}`, 400, "an error message")
 	w.expect(replace, `{"rows":["access denied","b","c","d","e"]}`, 200, `{"size":5}`)
 	w.expect(replace, `{"rows":["429 Too Many Requests","Try later"]}`, 400, "an error message")
 	w.expect(replace, `{"rows":["access denied"]}`, 200, `{"size":1}`)

@@ -26,7 +26,16 @@ var (
 )
 
 func (s *Service) changeLists(ctx context.Context, req *appv1.ChangeListsRequest) (*appv1.ChangeListsResponse, error) {
-	return s.Apps.Lists.Change(ctx, req)
+	return s.Apps.Lists.Change(s.withAuthor(ctx), req)
+}
+
+// withAuthor makes the caller the author of a change to a list, if the node knows its callers.
+func (s *Service) withAuthor(ctx context.Context) context.Context {
+	if s.Guard == nil {
+		return ctx
+	}
+	caller := api.CallerOf(ctx).Principal
+	return lists.WithAuthor(ctx, lists.Author{Principal: caller.String(), Name: caller.DisplayName})
 }
 
 // withFewKeys keeps a long list out of the audit log.

@@ -66,23 +66,33 @@ func (f ListFormat) ParseAll(rows []*appv1.ListRow) (_ []table.Row, err error) {
 
 // Parse checks a client's row. Every declared column must be stored.
 func (f ListFormat) Parse(row *appv1.ListRow) (table.Row, error) {
+	return f.Merge(row, func(string) table.Row { return table.Row{} })
+}
+
+// Merge is [ListFormat.Parse], but takes the columns that the row omits from the earlier row of its stored key.
+func (f ListFormat) Merge(row *appv1.ListRow, earlier func(key string) table.Row) (table.Row, error) {
 	key, err := table.ParseKey(f.Stored, row.GetKey())
 	if err != nil {
 		return table.Row{}, err
 	}
-	values, err := f.parseValues(cmp.Or(row.Json, "{}"))
+	values, err := f.parseValues(cmp.Or(row.Json, "{}"), earlier(key))
 	if err != nil {
 		return table.Row{}, fmt.Errorf("key %q: %w", excerpt.Of(row.Key), err)
 	}
 	return table.Row{Key: key, Values: values}, nil
 }
 
-func (f ListFormat) parseValues(text string) (string, error) {
+func (f ListFormat) parseValues(text string, earlier table.Row) (string, error) {
 	object := gjson.Parse(text)
 	if !object.IsObject() || !utf8.ValidString(text) || !json.Valid([]byte(text)) {
 		return "", errors.New("the values must be a JSON object")
 	}
-	values, used := make([]any, len(f.Stored.Columns)), 0
+	values := make([]any, len(f.Stored.Columns))
+	for i, stored := range gjson.Parse(earlier.Values).ForEach {
+		if stored.Type != gjson.Null {
+			values[i.Int()] = json.RawMessage(stored.Raw)
+		}
+	}
 	for name, member := range object.ForEach {
 		column := spec.Find(f.Declared.Columns, name.Str)
 		if column == nil {
@@ -92,11 +102,12 @@ func (f ListFormat) parseValues(text string) (string, error) {
 		if !ok || column.Type == appv1.Type_TYPE_TIME && IsDateNumber(member, false) {
 			return "", fmt.Errorf("%s must be %s; got %q", column.Name, Wanted(column.Type), excerpt.Of(member.String()))
 		}
-		if i := spec.Index(f.Stored.Columns, column.Name); value != nil {
-			values[i], used = value, max(used, i+1)
-		}
+		values[spec.Index(f.Stored.Columns, column.Name)] = value
 	}
-	stored, err := json.Marshal(values[:used])
+	for len(values) > 0 && values[len(values)-1] == nil {
+		values = values[:len(values)-1]
+	}
+	stored, err := json.Marshal(values)
 	if len(stored) > maxRowBytes {
 		return "", fmt.Errorf("the values have %d bytes; at most %d are allowed", len(stored), maxRowBytes)
 	}

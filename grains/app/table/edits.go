@@ -2,6 +2,10 @@ package table
 
 import (
 	"iter"
+	"slices"
+	"strconv"
+
+	"github.com/cespare/xxhash/v2"
 
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
@@ -19,6 +23,23 @@ func (t Table) Edits(rows []Row) []*pb.ListEdit {
 		edits[i] = &pb.ListEdit{Key: row.Key, Values: row.Values, Stored: t.Parts.Get(row.Key).Values}
 	}
 	return edits
+}
+
+// Holds reports whether some edits would change nothing. It does not need the parts.
+func (t Table) Holds(edits []*pb.ListEdit) bool {
+	return !slices.ContainsFunc(edits, func(edit *pb.ListEdit) bool { return t.valuesBefore(edit) != edit.Values })
+}
+
+// Revision returns a text that changes with the rows of a list, which may be nil. Replays depend on its results.
+func Revision(l *pb.NamedList) string {
+	hash := xxhash.New()
+	for _, part := range l.GetParts() {
+		_, _ = hash.WriteString(part + "\n")
+	}
+	for row := range merge(nil, l.GetEdits(), "") {
+		_, _ = hash.WriteString(row.Key + "\t" + row.Values + "\n")
+	}
+	return strconv.FormatUint(hash.Sum64(), 36)
 }
 
 // Edit returns the list after some edits, and how many of them changed a row. It does not need the parts.

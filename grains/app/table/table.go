@@ -85,6 +85,15 @@ func (t Table) FindIn(scope, key string, addresses bool) (row Row, found bool) {
 	return row, found
 }
 
+// Row returns the row of a stored key. It has no values if the list lacks the key.
+func (t Table) Row(key string) Row {
+	row, found := t.get(key)
+	if !found {
+		return Row{Key: key}
+	}
+	return row
+}
+
 func (t Table) get(key string) (_ Row, found bool) {
 	row := t.edits().Get(key)
 	if row.Key == "" {

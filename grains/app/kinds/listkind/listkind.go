@@ -19,23 +19,30 @@ const (
 
 // Kind has the lists of one app.
 var Kind = grains.Kind[*pb.Lists]{
-	Name: app.ListsKind, Version: 3, Doc: "The block, allow and named lists of an app.",
+	Name: app.ListsKind, Version: 4, Doc: "The block, allow and named lists of an app.",
 	ExpectedStateBytes: app.BoundedStateBytes,
-	Handlers:           listHandlers(changeLists),
+	Handlers: grains.Handlers[*pb.Lists]{grains.On(changeExpected), grains.On(editExpected),
+		grains.On(installExpected), grains.On(announceParts), grains.On(releaseParts)},
 	Earlier: []grains.Logic[*pb.Lists]{
 		{Version: 1, Handlers: grains.Handlers[*pb.Lists]{grains.On(changeListsV1)}},
 		{Version: 2, Handlers: listHandlers(changeListsV2)},
+		{Version: 3, Handlers: listHandlers(changeLists)},
 	},
 }
 
+// listHandlers returns those of the versions 2 and 3, which ignore what a sender expects and who it is.
 func listHandlers(change func(*grains.Turn, *pb.Lists, *pb.ChangeLists) error) grains.Handlers[*pb.Lists] {
 	return grains.Handlers[*pb.Lists]{grains.On(change), grains.On(editList), grains.On(installList),
 		grains.On(announceParts), grains.On(releaseParts)}
 }
 
-// changeLists edits both built-in lists at once. That also migrates them from the forms of earlier versions.
 func changeLists(t *grains.Turn, s *pb.Lists, e *pb.ChangeLists) error {
-	before := table.BuiltInAt(s, t.Now().UnixMicro()).Canonical()
+	_, err := changeEntries(t, s, table.BuiltInAt(s, t.Now().UnixMicro()).Canonical(), e)
+	return err
+}
+
+// changeEntries edits both built-in lists at once. That also migrates them from the forms of earlier versions.
+func changeEntries(t *grains.Turn, s *pb.Lists, before table.BuiltIn, e *pb.ChangeLists) (changed int, _ error) {
 	change := &pb.ChangeLists{Name: e.Name, Remove: e.Remove, Blocked: e.Blocked, Until: e.Until}
 	kept := map[string]bool{}
 	for _, key := range e.Keys {
@@ -48,12 +55,12 @@ func changeLists(t *grains.Turn, s *pb.Lists, e *pb.ChangeLists) error {
 		case e.Blocked:
 			kept[key] = true
 		default:
-			return grains.Reject(fmt.Sprintf(
+			return 0, grains.Reject(fmt.Sprintf(
 				"%q is blocked for longer than it would be allowed; to end the block, unlist the key or set shorten", key))
 		}
 	}
 	after, changed := before.Change(change)
-	return storeListed(t, s, after, &pb.ListsChanged{Changed: uint32(changed), Kept: uint32(len(kept))})
+	return changed, storeListed(t, s, after, &pb.ListsChanged{Changed: uint32(changed), Kept: uint32(len(kept))})
 }
 
 // changeListsV2 takes addresses as texts, and replaces every earlier entry.

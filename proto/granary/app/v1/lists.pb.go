@@ -94,7 +94,9 @@ type ChangeListsRequest struct {
 	// How long the entries last. Unset means until they are removed.
 	Duration *durationpb.Duration `protobuf:"bytes,5,opt,name=duration,proto3" json:"duration,omitempty"`
 	// Also replace the blocks that end later. Without it, blocking keeps those, and allowing their keys is refused.
-	Shorten       bool `protobuf:"varint,6,opt,name=shorten,proto3" json:"shorten,omitempty"`
+	Shorten bool `protobuf:"varint,6,opt,name=shorten,proto3" json:"shorten,omitempty"`
+	// If set, the call fails with LIST_CHANGED unless each key still has this entry, or already has the requested one.
+	Seen          *SeenEntry `protobuf:"bytes,7,opt,name=seen,proto3" json:"seen,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -171,6 +173,77 @@ func (x *ChangeListsRequest) GetShorten() bool {
 	return false
 }
 
+func (x *ChangeListsRequest) GetSeen() *SeenEntry {
+	if x != nil {
+		return x.Seen
+	}
+	return nil
+}
+
+// SeenEntry is what a caller has read about a key. The empty message means that the key was not listed.
+type SeenEntry struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The key was on one of the lists.
+	Listed bool `protobuf:"varint,1,opt,name=listed,proto3" json:"listed,omitempty"`
+	// As in ListEntry.
+	Blocked bool `protobuf:"varint,2,opt,name=blocked,proto3" json:"blocked,omitempty"`
+	// As in ListEntry.
+	ExpireTime    *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=expire_time,json=expireTime,proto3" json:"expire_time,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SeenEntry) Reset() {
+	*x = SeenEntry{}
+	mi := &file_granary_app_v1_lists_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SeenEntry) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SeenEntry) ProtoMessage() {}
+
+func (x *SeenEntry) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_lists_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SeenEntry.ProtoReflect.Descriptor instead.
+func (*SeenEntry) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_lists_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *SeenEntry) GetListed() bool {
+	if x != nil {
+		return x.Listed
+	}
+	return false
+}
+
+func (x *SeenEntry) GetBlocked() bool {
+	if x != nil {
+		return x.Blocked
+	}
+	return false
+}
+
+func (x *SeenEntry) GetExpireTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.ExpireTime
+	}
+	return nil
+}
+
 // ChangeListsResponse is the response of ChangeLists.
 type ChangeListsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -184,7 +257,7 @@ type ChangeListsResponse struct {
 
 func (x *ChangeListsResponse) Reset() {
 	*x = ChangeListsResponse{}
-	mi := &file_granary_app_v1_lists_proto_msgTypes[1]
+	mi := &file_granary_app_v1_lists_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -196,7 +269,7 @@ func (x *ChangeListsResponse) String() string {
 func (*ChangeListsResponse) ProtoMessage() {}
 
 func (x *ChangeListsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_lists_proto_msgTypes[1]
+	mi := &file_granary_app_v1_lists_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -209,7 +282,7 @@ func (x *ChangeListsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeListsResponse.ProtoReflect.Descriptor instead.
 func (*ChangeListsResponse) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_lists_proto_rawDescGZIP(), []int{1}
+	return file_granary_app_v1_lists_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *ChangeListsResponse) GetChanged() uint32 {
@@ -245,7 +318,7 @@ type GetListsRequest struct {
 
 func (x *GetListsRequest) Reset() {
 	*x = GetListsRequest{}
-	mi := &file_granary_app_v1_lists_proto_msgTypes[2]
+	mi := &file_granary_app_v1_lists_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -257,7 +330,7 @@ func (x *GetListsRequest) String() string {
 func (*GetListsRequest) ProtoMessage() {}
 
 func (x *GetListsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_lists_proto_msgTypes[2]
+	mi := &file_granary_app_v1_lists_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -270,7 +343,7 @@ func (x *GetListsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetListsRequest.ProtoReflect.Descriptor instead.
 func (*GetListsRequest) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_lists_proto_rawDescGZIP(), []int{2}
+	return file_granary_app_v1_lists_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *GetListsRequest) GetApp() string {
@@ -321,7 +394,7 @@ type GetListsResponse struct {
 
 func (x *GetListsResponse) Reset() {
 	*x = GetListsResponse{}
-	mi := &file_granary_app_v1_lists_proto_msgTypes[3]
+	mi := &file_granary_app_v1_lists_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -333,7 +406,7 @@ func (x *GetListsResponse) String() string {
 func (*GetListsResponse) ProtoMessage() {}
 
 func (x *GetListsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_lists_proto_msgTypes[3]
+	mi := &file_granary_app_v1_lists_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -346,7 +419,7 @@ func (x *GetListsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetListsResponse.ProtoReflect.Descriptor instead.
 func (*GetListsResponse) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_lists_proto_rawDescGZIP(), []int{3}
+	return file_granary_app_v1_lists_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *GetListsResponse) GetEntries() []*ListEntry {
@@ -382,7 +455,7 @@ type ListEntry struct {
 
 func (x *ListEntry) Reset() {
 	*x = ListEntry{}
-	mi := &file_granary_app_v1_lists_proto_msgTypes[4]
+	mi := &file_granary_app_v1_lists_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -394,7 +467,7 @@ func (x *ListEntry) String() string {
 func (*ListEntry) ProtoMessage() {}
 
 func (x *ListEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_lists_proto_msgTypes[4]
+	mi := &file_granary_app_v1_lists_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -407,7 +480,7 @@ func (x *ListEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListEntry.ProtoReflect.Descriptor instead.
 func (*ListEntry) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_lists_proto_rawDescGZIP(), []int{4}
+	return file_granary_app_v1_lists_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ListEntry) GetName() string {
@@ -458,7 +531,7 @@ type ListRow struct {
 
 func (x *ListRow) Reset() {
 	*x = ListRow{}
-	mi := &file_granary_app_v1_lists_proto_msgTypes[5]
+	mi := &file_granary_app_v1_lists_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -470,7 +543,7 @@ func (x *ListRow) String() string {
 func (*ListRow) ProtoMessage() {}
 
 func (x *ListRow) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_lists_proto_msgTypes[5]
+	mi := &file_granary_app_v1_lists_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -483,7 +556,7 @@ func (x *ListRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRow.ProtoReflect.Descriptor instead.
 func (*ListRow) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_lists_proto_rawDescGZIP(), []int{5}
+	return file_granary_app_v1_lists_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ListRow) GetKey() string {
@@ -507,17 +580,22 @@ type EditListRequest struct {
 	App string `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
 	// The list's name.
 	List string `protobuf:"bytes,2,opt,name=list,proto3" json:"list,omitempty"`
-	// Each replaces the earlier row of its key.
+	// Each replaces the earlier row of its key, but see merge.
 	Add []*ListRow `protobuf:"bytes,3,rep,name=add,proto3" json:"add,omitempty"`
 	// The keys to remove, unless they are also added.
-	Remove        []string `protobuf:"bytes,4,rep,name=remove,proto3" json:"remove,omitempty"`
+	Remove []string `protobuf:"bytes,4,rep,name=remove,proto3" json:"remove,omitempty"`
+	// An added row keeps the earlier values of the columns that it omits, unless its key is also removed.
+	Merge bool `protobuf:"varint,5,opt,name=merge,proto3" json:"merge,omitempty"`
+	// Rows as GetListRows returned them, or with an empty json for a key that had no row. The call fails with
+	// LIST_CHANGED unless each key still has that row, or already has the requested one.
+	Seen          []*ListRow `protobuf:"bytes,6,rep,name=seen,proto3" json:"seen,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *EditListRequest) Reset() {
 	*x = EditListRequest{}
-	mi := &file_granary_app_v1_lists_proto_msgTypes[6]
+	mi := &file_granary_app_v1_lists_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -529,7 +607,7 @@ func (x *EditListRequest) String() string {
 func (*EditListRequest) ProtoMessage() {}
 
 func (x *EditListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_lists_proto_msgTypes[6]
+	mi := &file_granary_app_v1_lists_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -542,7 +620,7 @@ func (x *EditListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EditListRequest.ProtoReflect.Descriptor instead.
 func (*EditListRequest) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_lists_proto_rawDescGZIP(), []int{6}
+	return file_granary_app_v1_lists_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *EditListRequest) GetApp() string {
@@ -573,6 +651,20 @@ func (x *EditListRequest) GetRemove() []string {
 	return nil
 }
 
+func (x *EditListRequest) GetMerge() bool {
+	if x != nil {
+		return x.Merge
+	}
+	return false
+}
+
+func (x *EditListRequest) GetSeen() []*ListRow {
+	if x != nil {
+		return x.Seen
+	}
+	return nil
+}
+
 // EditListResponse is the response of EditList.
 type EditListResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -586,7 +678,7 @@ type EditListResponse struct {
 
 func (x *EditListResponse) Reset() {
 	*x = EditListResponse{}
-	mi := &file_granary_app_v1_lists_proto_msgTypes[7]
+	mi := &file_granary_app_v1_lists_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -598,7 +690,7 @@ func (x *EditListResponse) String() string {
 func (*EditListResponse) ProtoMessage() {}
 
 func (x *EditListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_lists_proto_msgTypes[7]
+	mi := &file_granary_app_v1_lists_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -611,7 +703,7 @@ func (x *EditListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EditListResponse.ProtoReflect.Descriptor instead.
 func (*EditListResponse) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_lists_proto_rawDescGZIP(), []int{7}
+	return file_granary_app_v1_lists_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *EditListResponse) GetChanged() uint32 {
@@ -640,14 +732,17 @@ type ReplaceListRequest struct {
 	// Another request follows, and the list stays as it is until then.
 	More bool `protobuf:"varint,4,opt,name=more,proto3" json:"more,omitempty"`
 	// The token from the previous response of this upload.
-	UploadToken   string `protobuf:"bytes,5,opt,name=upload_token,json=uploadToken,proto3" json:"upload_token,omitempty"`
+	UploadToken string `protobuf:"bytes,5,opt,name=upload_token,json=uploadToken,proto3" json:"upload_token,omitempty"`
+	// A revision from GetListRows. The last request fails with LIST_CHANGED unless the list still has that revision, or
+	// already has the uploaded rows.
+	SeenRevision  string `protobuf:"bytes,6,opt,name=seen_revision,json=seenRevision,proto3" json:"seen_revision,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReplaceListRequest) Reset() {
 	*x = ReplaceListRequest{}
-	mi := &file_granary_app_v1_lists_proto_msgTypes[8]
+	mi := &file_granary_app_v1_lists_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -659,7 +754,7 @@ func (x *ReplaceListRequest) String() string {
 func (*ReplaceListRequest) ProtoMessage() {}
 
 func (x *ReplaceListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_lists_proto_msgTypes[8]
+	mi := &file_granary_app_v1_lists_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -672,7 +767,7 @@ func (x *ReplaceListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceListRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceListRequest) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_lists_proto_rawDescGZIP(), []int{8}
+	return file_granary_app_v1_lists_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ReplaceListRequest) GetApp() string {
@@ -710,6 +805,13 @@ func (x *ReplaceListRequest) GetUploadToken() string {
 	return ""
 }
 
+func (x *ReplaceListRequest) GetSeenRevision() string {
+	if x != nil {
+		return x.SeenRevision
+	}
+	return ""
+}
+
 // ReplaceListResponse is the response of ReplaceList.
 type ReplaceListResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -723,7 +825,7 @@ type ReplaceListResponse struct {
 
 func (x *ReplaceListResponse) Reset() {
 	*x = ReplaceListResponse{}
-	mi := &file_granary_app_v1_lists_proto_msgTypes[9]
+	mi := &file_granary_app_v1_lists_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -735,7 +837,7 @@ func (x *ReplaceListResponse) String() string {
 func (*ReplaceListResponse) ProtoMessage() {}
 
 func (x *ReplaceListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_lists_proto_msgTypes[9]
+	mi := &file_granary_app_v1_lists_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -748,7 +850,7 @@ func (x *ReplaceListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceListResponse.ProtoReflect.Descriptor instead.
 func (*ReplaceListResponse) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_lists_proto_rawDescGZIP(), []int{9}
+	return file_granary_app_v1_lists_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ReplaceListResponse) GetUploadToken() string {
@@ -784,7 +886,7 @@ type GetListRowsRequest struct {
 
 func (x *GetListRowsRequest) Reset() {
 	*x = GetListRowsRequest{}
-	mi := &file_granary_app_v1_lists_proto_msgTypes[10]
+	mi := &file_granary_app_v1_lists_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -796,7 +898,7 @@ func (x *GetListRowsRequest) String() string {
 func (*GetListRowsRequest) ProtoMessage() {}
 
 func (x *GetListRowsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_lists_proto_msgTypes[10]
+	mi := &file_granary_app_v1_lists_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -809,7 +911,7 @@ func (x *GetListRowsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetListRowsRequest.ProtoReflect.Descriptor instead.
 func (*GetListRowsRequest) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_lists_proto_rawDescGZIP(), []int{10}
+	return file_granary_app_v1_lists_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *GetListRowsRequest) GetApp() string {
@@ -855,14 +957,16 @@ type GetListRowsResponse struct {
 	// Empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	// The number of rows in the list.
-	Size          uint32 `protobuf:"varint,3,opt,name=size,proto3" json:"size,omitempty"`
+	Size uint32 `protobuf:"varint,3,opt,name=size,proto3" json:"size,omitempty"`
+	// Changes whenever a row of a named list does. Revisions have no order.
+	Revision      string `protobuf:"bytes,4,opt,name=revision,proto3" json:"revision,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetListRowsResponse) Reset() {
 	*x = GetListRowsResponse{}
-	mi := &file_granary_app_v1_lists_proto_msgTypes[11]
+	mi := &file_granary_app_v1_lists_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -874,7 +978,7 @@ func (x *GetListRowsResponse) String() string {
 func (*GetListRowsResponse) ProtoMessage() {}
 
 func (x *GetListRowsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_lists_proto_msgTypes[11]
+	mi := &file_granary_app_v1_lists_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -887,7 +991,7 @@ func (x *GetListRowsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetListRowsResponse.ProtoReflect.Descriptor instead.
 func (*GetListRowsResponse) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_lists_proto_rawDescGZIP(), []int{11}
+	return file_granary_app_v1_lists_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GetListRowsResponse) GetRows() []*ListRow {
@@ -911,18 +1015,31 @@ func (x *GetListRowsResponse) GetSize() uint32 {
 	return 0
 }
 
+func (x *GetListRowsResponse) GetRevision() string {
+	if x != nil {
+		return x.Revision
+	}
+	return ""
+}
+
 var File_granary_app_v1_lists_proto protoreflect.FileDescriptor
 
 const file_granary_app_v1_lists_proto_rawDesc = "" +
 	"\n" +
-	"\x1agranary/app/v1/lists.proto\x12\x0egranary.app.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd3\x01\n" +
+	"\x1agranary/app/v1/lists.proto\x12\x0egranary.app.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x82\x02\n" +
 	"\x12ChangeListsRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
 	"\x04keys\x18\x03 \x03(\tR\x04keys\x122\n" +
 	"\x06action\x18\x04 \x01(\x0e2\x1a.granary.app.v1.ListActionR\x06action\x125\n" +
 	"\bduration\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\bduration\x12\x18\n" +
-	"\ashorten\x18\x06 \x01(\bR\ashorten\"C\n" +
+	"\ashorten\x18\x06 \x01(\bR\ashorten\x12-\n" +
+	"\x04seen\x18\a \x01(\v2\x19.granary.app.v1.SeenEntryR\x04seen\"z\n" +
+	"\tSeenEntry\x12\x16\n" +
+	"\x06listed\x18\x01 \x01(\bR\x06listed\x12\x18\n" +
+	"\ablocked\x18\x02 \x01(\bR\ablocked\x12;\n" +
+	"\vexpire_time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
+	"expireTime\"C\n" +
 	"\x13ChangeListsResponse\x12\x18\n" +
 	"\achanged\x18\x01 \x01(\rR\achanged\x12\x12\n" +
 	"\x04kept\x18\x02 \x01(\rR\x04kept\"\x92\x01\n" +
@@ -946,21 +1063,24 @@ const file_granary_app_v1_lists_proto_rawDesc = "" +
 	"\x06unused\x18\x05 \x01(\bR\x06unused\"/\n" +
 	"\aListRow\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x12\n" +
-	"\x04json\x18\x02 \x01(\tR\x04json\"z\n" +
+	"\x04json\x18\x02 \x01(\tR\x04json\"\xbd\x01\n" +
 	"\x0fEditListRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x12\n" +
 	"\x04list\x18\x02 \x01(\tR\x04list\x12)\n" +
 	"\x03add\x18\x03 \x03(\v2\x17.granary.app.v1.ListRowR\x03add\x12\x16\n" +
-	"\x06remove\x18\x04 \x03(\tR\x06remove\"@\n" +
+	"\x06remove\x18\x04 \x03(\tR\x06remove\x12\x14\n" +
+	"\x05merge\x18\x05 \x01(\bR\x05merge\x12+\n" +
+	"\x04seen\x18\x06 \x03(\v2\x17.granary.app.v1.ListRowR\x04seen\"@\n" +
 	"\x10EditListResponse\x12\x18\n" +
 	"\achanged\x18\x01 \x01(\rR\achanged\x12\x12\n" +
-	"\x04size\x18\x02 \x01(\rR\x04size\"\x9e\x01\n" +
+	"\x04size\x18\x02 \x01(\rR\x04size\"\xc3\x01\n" +
 	"\x12ReplaceListRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x12\n" +
 	"\x04list\x18\x02 \x01(\tR\x04list\x12+\n" +
 	"\x04rows\x18\x03 \x03(\v2\x17.granary.app.v1.ListRowR\x04rows\x12\x12\n" +
 	"\x04more\x18\x04 \x01(\bR\x04more\x12!\n" +
-	"\fupload_token\x18\x05 \x01(\tR\vuploadToken\"L\n" +
+	"\fupload_token\x18\x05 \x01(\tR\vuploadToken\x12#\n" +
+	"\rseen_revision\x18\x06 \x01(\tR\fseenRevision\"L\n" +
 	"\x13ReplaceListResponse\x12!\n" +
 	"\fupload_token\x18\x01 \x01(\tR\vuploadToken\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\rR\x04size\"\x8a\x01\n" +
@@ -970,11 +1090,12 @@ const file_granary_app_v1_lists_proto_rawDesc = "" +
 	"\tpage_size\x18\x03 \x01(\rR\bpageSize\x12\x1d\n" +
 	"\n" +
 	"page_token\x18\x04 \x01(\tR\tpageToken\x12\x12\n" +
-	"\x04find\x18\x05 \x01(\tR\x04find\"~\n" +
+	"\x04find\x18\x05 \x01(\tR\x04find\"\x9a\x01\n" +
 	"\x13GetListRowsResponse\x12+\n" +
 	"\x04rows\x18\x01 \x03(\v2\x17.granary.app.v1.ListRowR\x04rows\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x12\n" +
-	"\x04size\x18\x03 \x01(\rR\x04size*o\n" +
+	"\x04size\x18\x03 \x01(\rR\x04size\x12\x1a\n" +
+	"\brevision\x18\x04 \x01(\tR\brevision*o\n" +
 	"\n" +
 	"ListAction\x12\x1b\n" +
 	"\x17LIST_ACTION_UNSPECIFIED\x10\x00\x12\x15\n" +
@@ -995,37 +1116,41 @@ func file_granary_app_v1_lists_proto_rawDescGZIP() []byte {
 }
 
 var file_granary_app_v1_lists_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_granary_app_v1_lists_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+var file_granary_app_v1_lists_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
 var file_granary_app_v1_lists_proto_goTypes = []any{
 	(ListAction)(0),               // 0: granary.app.v1.ListAction
 	(*ChangeListsRequest)(nil),    // 1: granary.app.v1.ChangeListsRequest
-	(*ChangeListsResponse)(nil),   // 2: granary.app.v1.ChangeListsResponse
-	(*GetListsRequest)(nil),       // 3: granary.app.v1.GetListsRequest
-	(*GetListsResponse)(nil),      // 4: granary.app.v1.GetListsResponse
-	(*ListEntry)(nil),             // 5: granary.app.v1.ListEntry
-	(*ListRow)(nil),               // 6: granary.app.v1.ListRow
-	(*EditListRequest)(nil),       // 7: granary.app.v1.EditListRequest
-	(*EditListResponse)(nil),      // 8: granary.app.v1.EditListResponse
-	(*ReplaceListRequest)(nil),    // 9: granary.app.v1.ReplaceListRequest
-	(*ReplaceListResponse)(nil),   // 10: granary.app.v1.ReplaceListResponse
-	(*GetListRowsRequest)(nil),    // 11: granary.app.v1.GetListRowsRequest
-	(*GetListRowsResponse)(nil),   // 12: granary.app.v1.GetListRowsResponse
-	(*durationpb.Duration)(nil),   // 13: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 14: google.protobuf.Timestamp
+	(*SeenEntry)(nil),             // 2: granary.app.v1.SeenEntry
+	(*ChangeListsResponse)(nil),   // 3: granary.app.v1.ChangeListsResponse
+	(*GetListsRequest)(nil),       // 4: granary.app.v1.GetListsRequest
+	(*GetListsResponse)(nil),      // 5: granary.app.v1.GetListsResponse
+	(*ListEntry)(nil),             // 6: granary.app.v1.ListEntry
+	(*ListRow)(nil),               // 7: granary.app.v1.ListRow
+	(*EditListRequest)(nil),       // 8: granary.app.v1.EditListRequest
+	(*EditListResponse)(nil),      // 9: granary.app.v1.EditListResponse
+	(*ReplaceListRequest)(nil),    // 10: granary.app.v1.ReplaceListRequest
+	(*ReplaceListResponse)(nil),   // 11: granary.app.v1.ReplaceListResponse
+	(*GetListRowsRequest)(nil),    // 12: granary.app.v1.GetListRowsRequest
+	(*GetListRowsResponse)(nil),   // 13: granary.app.v1.GetListRowsResponse
+	(*durationpb.Duration)(nil),   // 14: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 15: google.protobuf.Timestamp
 }
 var file_granary_app_v1_lists_proto_depIdxs = []int32{
 	0,  // 0: granary.app.v1.ChangeListsRequest.action:type_name -> granary.app.v1.ListAction
-	13, // 1: granary.app.v1.ChangeListsRequest.duration:type_name -> google.protobuf.Duration
-	5,  // 2: granary.app.v1.GetListsResponse.entries:type_name -> granary.app.v1.ListEntry
-	14, // 3: granary.app.v1.ListEntry.expire_time:type_name -> google.protobuf.Timestamp
-	6,  // 4: granary.app.v1.EditListRequest.add:type_name -> granary.app.v1.ListRow
-	6,  // 5: granary.app.v1.ReplaceListRequest.rows:type_name -> granary.app.v1.ListRow
-	6,  // 6: granary.app.v1.GetListRowsResponse.rows:type_name -> granary.app.v1.ListRow
-	7,  // [7:7] is the sub-list for method output_type
-	7,  // [7:7] is the sub-list for method input_type
-	7,  // [7:7] is the sub-list for extension type_name
-	7,  // [7:7] is the sub-list for extension extendee
-	0,  // [0:7] is the sub-list for field type_name
+	14, // 1: granary.app.v1.ChangeListsRequest.duration:type_name -> google.protobuf.Duration
+	2,  // 2: granary.app.v1.ChangeListsRequest.seen:type_name -> granary.app.v1.SeenEntry
+	15, // 3: granary.app.v1.SeenEntry.expire_time:type_name -> google.protobuf.Timestamp
+	6,  // 4: granary.app.v1.GetListsResponse.entries:type_name -> granary.app.v1.ListEntry
+	15, // 5: granary.app.v1.ListEntry.expire_time:type_name -> google.protobuf.Timestamp
+	7,  // 6: granary.app.v1.EditListRequest.add:type_name -> granary.app.v1.ListRow
+	7,  // 7: granary.app.v1.EditListRequest.seen:type_name -> granary.app.v1.ListRow
+	7,  // 8: granary.app.v1.ReplaceListRequest.rows:type_name -> granary.app.v1.ListRow
+	7,  // 9: granary.app.v1.GetListRowsResponse.rows:type_name -> granary.app.v1.ListRow
+	10, // [10:10] is the sub-list for method output_type
+	10, // [10:10] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_granary_app_v1_lists_proto_init() }
@@ -1039,7 +1164,7 @@ func file_granary_app_v1_lists_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_app_v1_lists_proto_rawDesc), len(file_granary_app_v1_lists_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   12,
+			NumMessages:   13,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -47,6 +47,16 @@ func (m *ChangeListsRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Seen != nil {
+		size, err := m.Seen.MarshalToSizedBufferVT(dAtA[:i])
+		if err != nil {
+			return 0, err
+		}
+		i -= size
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(size))
+		i--
+		dAtA[i] = 0x3a
+	}
 	if m.Shorten {
 		i--
 		dAtA[i] = 1
@@ -90,6 +100,56 @@ func (m *ChangeListsRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.App)))
 		i--
 		dAtA[i] = 0xa
+	}
+	return len(dAtA) - i, nil
+}
+
+func (m *SeenEntry) MarshalVT() (dAtA []byte, err error) {
+	if m == nil {
+		return nil, nil
+	}
+	size := m.SizeVT()
+	dAtA = make([]byte, size)
+	n, err := m.MarshalToSizedBufferVT(dAtA[:size])
+	if err != nil {
+		return nil, err
+	}
+	return dAtA[:n], nil
+}
+
+func (m *SeenEntry) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
+	if m == nil {
+		return 0, nil
+	}
+	i := len(dAtA)
+	_ = i
+	var l int
+	_ = l
+	if m.unknownFields != nil {
+		i -= len(m.unknownFields)
+		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.ExpireTime != nil {
+		size, err := (*timestamppb.Timestamp)(m.ExpireTime).MarshalToSizedBufferVT(dAtA[:i])
+		if err != nil {
+			return 0, err
+		}
+		i -= size
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(size))
+		i--
+		dAtA[i] = 0x1a
+	}
+	if m.Blocked {
+		i--
+		dAtA[i] = 1
+		i--
+		dAtA[i] = 0x10
+	}
+	if m.Listed {
+		i--
+		dAtA[i] = 1
+		i--
+		dAtA[i] = 0x8
 	}
 	return len(dAtA) - i, nil
 }
@@ -371,6 +431,24 @@ func (m *EditListRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if len(m.Seen) > 0 {
+		for iNdEx := len(m.Seen) - 1; iNdEx >= 0; iNdEx-- {
+			size, err := m.Seen[iNdEx].MarshalToSizedBufferVT(dAtA[:i])
+			if err != nil {
+				return 0, err
+			}
+			i -= size
+			i = protohelpers.EncodeVarint(dAtA, i, uint64(size))
+			i--
+			dAtA[i] = 0x32
+		}
+	}
+	if m.Merge {
+		i--
+		dAtA[i] = 1
+		i--
+		dAtA[i] = 0x28
+	}
 	if len(m.Remove) > 0 {
 		for iNdEx := len(m.Remove) - 1; iNdEx >= 0; iNdEx-- {
 			i -= len(m.Remove[iNdEx])
@@ -471,6 +549,13 @@ func (m *ReplaceListRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if len(m.SeenRevision) > 0 {
+		i -= len(m.SeenRevision)
+		copy(dAtA[i:], m.SeenRevision)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.SeenRevision)))
+		i--
+		dAtA[i] = 0x32
 	}
 	if len(m.UploadToken) > 0 {
 		i -= len(m.UploadToken)
@@ -640,6 +725,13 @@ func (m *GetListRowsResponse) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if len(m.Revision) > 0 {
+		i -= len(m.Revision)
+		copy(dAtA[i:], m.Revision)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.Revision)))
+		i--
+		dAtA[i] = 0x22
+	}
 	if m.Size != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Size))
 		i--
@@ -696,6 +788,30 @@ func (m *ChangeListsRequest) SizeVT() (n int) {
 	}
 	if m.Shorten {
 		n += 2
+	}
+	if m.Seen != nil {
+		l = m.Seen.SizeVT()
+		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	n += len(m.unknownFields)
+	return n
+}
+
+func (m *SeenEntry) SizeVT() (n int) {
+	if m == nil {
+		return 0
+	}
+	var l int
+	_ = l
+	if m.Listed {
+		n += 2
+	}
+	if m.Blocked {
+		n += 2
+	}
+	if m.ExpireTime != nil {
+		l = (*timestamppb.Timestamp)(m.ExpireTime).SizeVT()
+		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -838,6 +954,15 @@ func (m *EditListRequest) SizeVT() (n int) {
 			n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 		}
 	}
+	if m.Merge {
+		n += 2
+	}
+	if len(m.Seen) > 0 {
+		for _, e := range m.Seen {
+			l = e.SizeVT()
+			n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+		}
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -882,6 +1007,10 @@ func (m *ReplaceListRequest) SizeVT() (n int) {
 		n += 2
 	}
 	l = len(m.UploadToken)
+	if l > 0 {
+		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	l = len(m.SeenRevision)
 	if l > 0 {
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
@@ -954,6 +1083,10 @@ func (m *GetListRowsResponse) SizeVT() (n int) {
 	if m.Size != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.Size))
 	}
+	l = len(m.Revision)
+	if l > 0 {
+		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -1008,6 +1141,69 @@ func (m *ChangeListsRequest) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			v = int(varint)
 			m.Shorten = bool(v != 0)
+		case 7:
+			var postIndex int
+			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Seen"); err != nil {
+				return err
+			}
+			if m.Seen == nil {
+				m.Seen = &SeenEntry{}
+			}
+			if err := m.Seen.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
+		default:
+			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
+				return err
+			}
+		}
+	}
+
+	if iNdEx > l {
+		return io.ErrUnexpectedEOF
+	}
+	return nil
+}
+func (m *SeenEntry) UnmarshalVT(dAtA []byte) (err error) {
+	l := len(dAtA)
+	iNdEx := 0
+	for iNdEx < l {
+		preIndex := iNdEx
+		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "SeenEntry")
+		if err != nil {
+			return err
+		}
+		iNdEx = next
+		switch fieldNum {
+		case 1:
+			var v int
+			var varint uint64
+			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Listed"); err != nil {
+				return err
+			}
+			v = int(varint)
+			m.Listed = bool(v != 0)
+		case 2:
+			var v int
+			var varint uint64
+			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Blocked"); err != nil {
+				return err
+			}
+			v = int(varint)
+			m.Blocked = bool(v != 0)
+		case 3:
+			var postIndex int
+			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "ExpireTime"); err != nil {
+				return err
+			}
+			if m.ExpireTime == nil {
+				m.ExpireTime = &timestamppb1.Timestamp{}
+			}
+			if err := (*timestamppb.Timestamp)(m.ExpireTime).UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1257,6 +1453,24 @@ func (m *EditListRequest) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			m.Remove = append(m.Remove, string(dAtA[iNdEx:postIndex]))
 			iNdEx = postIndex
+		case 5:
+			var v int
+			var varint uint64
+			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Merge"); err != nil {
+				return err
+			}
+			v = int(varint)
+			m.Merge = bool(v != 0)
+		case 6:
+			var postIndex int
+			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Seen"); err != nil {
+				return err
+			}
+			m.Seen = append(m.Seen, &ListRow{})
+			if err := m.Seen[len(m.Seen)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1339,6 +1553,10 @@ func (m *ReplaceListRequest) UnmarshalVT(dAtA []byte) (err error) {
 			m.More = bool(v != 0)
 		case 5:
 			if m.UploadToken, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "UploadToken"); err != nil {
+				return err
+			}
+		case 6:
+			if m.SeenRevision, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "SeenRevision"); err != nil {
 				return err
 			}
 		default:
@@ -1456,6 +1674,10 @@ func (m *GetListRowsResponse) UnmarshalVT(dAtA []byte) (err error) {
 			if m.Size, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Size"); err != nil {
 				return err
 			}
+		case 4:
+			if m.Revision, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Revision"); err != nil {
+				return err
+			}
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1470,6 +1692,8 @@ func (m *GetListRowsResponse) UnmarshalVT(dAtA []byte) (err error) {
 }
 
 func (m *ChangeListsRequest) UnmarshalVTUnsafe(data []byte) error { return m.UnmarshalVT(data) }
+
+func (m *SeenEntry) UnmarshalVTUnsafe(data []byte) error { return m.UnmarshalVT(data) }
 
 func (m *ChangeListsResponse) UnmarshalVTUnsafe(data []byte) error { return m.UnmarshalVT(data) }
 

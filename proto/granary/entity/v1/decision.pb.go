@@ -2340,7 +2340,9 @@ type Lists struct {
 	// The lists that have rows, including block_list and allow_list.
 	Named []*NamedList `protobuf:"bytes,2,rep,name=named,proto3" json:"named,omitempty"`
 	// The parts that a list is about to get.
-	Announced     []string `protobuf:"bytes,3,rep,name=announced,proto3" json:"announced,omitempty"`
+	Announced []string `protobuf:"bytes,3,rep,name=announced,proto3" json:"announced,omitempty"`
+	// The latest changes, oldest first. Version 4 of the kind records them.
+	Writes        []*ListWrite `protobuf:"bytes,4,rep,name=writes,proto3" json:"writes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2392,6 +2394,13 @@ func (x *Lists) GetNamed() []*NamedList {
 func (x *Lists) GetAnnounced() []string {
 	if x != nil {
 		return x.Announced
+	}
+	return nil
+}
+
+func (x *Lists) GetWrites() []*ListWrite {
+	if x != nil {
+		return x.Writes
 	}
 	return nil
 }
@@ -2483,7 +2492,11 @@ type ChangeLists struct {
 	// The journal time at which the entries end, or 0.
 	Until int64 `protobuf:"varint,5,opt,name=until,proto3" json:"until,omitempty"`
 	// The entries also replace blocks that end later. Before version 3 of the kind, they always do.
-	Shorten       bool `protobuf:"varint,6,opt,name=shorten,proto3" json:"shorten,omitempty"`
+	Shorten bool `protobuf:"varint,6,opt,name=shorten,proto3" json:"shorten,omitempty"`
+	// From version 4 of the kind, it is a conflict if one of these keys has another entry.
+	Expected []*ExpectedEntry `protobuf:"bytes,7,rep,name=expected,proto3" json:"expected,omitempty"`
+	// The author and the request.
+	Write         *ListWrite `protobuf:"bytes,8,opt,name=write,proto3" json:"write,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2560,20 +2573,109 @@ func (x *ChangeLists) GetShorten() bool {
 	return false
 }
 
+func (x *ChangeLists) GetExpected() []*ExpectedEntry {
+	if x != nil {
+		return x.Expected
+	}
+	return nil
+}
+
+func (x *ChangeLists) GetWrite() *ListWrite {
+	if x != nil {
+		return x.Write
+	}
+	return nil
+}
+
+// ExpectedEntry is what the sender of a ChangeLists has read about a key.
+type ExpectedEntry struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The key.
+	Key string `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	// It is on one of the lists.
+	Listed bool `protobuf:"varint,2,opt,name=listed,proto3" json:"listed,omitempty"`
+	// It is blocked instead of allowed.
+	Blocked bool `protobuf:"varint,3,opt,name=blocked,proto3" json:"blocked,omitempty"`
+	// The journal time at which its entry ends, or 0.
+	Until         int64 `protobuf:"varint,4,opt,name=until,proto3" json:"until,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ExpectedEntry) Reset() {
+	*x = ExpectedEntry{}
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[31]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ExpectedEntry) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ExpectedEntry) ProtoMessage() {}
+
+func (x *ExpectedEntry) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[31]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ExpectedEntry.ProtoReflect.Descriptor instead.
+func (*ExpectedEntry) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{31}
+}
+
+func (x *ExpectedEntry) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *ExpectedEntry) GetListed() bool {
+	if x != nil {
+		return x.Listed
+	}
+	return false
+}
+
+func (x *ExpectedEntry) GetBlocked() bool {
+	if x != nil {
+		return x.Blocked
+	}
+	return false
+}
+
+func (x *ExpectedEntry) GetUntil() int64 {
+	if x != nil {
+		return x.Until
+	}
+	return 0
+}
+
 // ListsChanged is the reply to a ChangeLists.
 type ListsChanged struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The number of keys whose entry was added, changed or removed.
 	Changed uint32 `protobuf:"varint,1,opt,name=changed,proto3" json:"changed,omitempty"`
 	// The number of keys that keep a block which ends later.
-	Kept          uint32 `protobuf:"varint,2,opt,name=kept,proto3" json:"kept,omitempty"`
+	Kept uint32 `protobuf:"varint,2,opt,name=kept,proto3" json:"kept,omitempty"`
+	// Nothing was written, because the sender must read the lists again.
+	Conflict      bool `protobuf:"varint,3,opt,name=conflict,proto3" json:"conflict,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListsChanged) Reset() {
 	*x = ListsChanged{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[31]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2585,7 +2687,7 @@ func (x *ListsChanged) String() string {
 func (*ListsChanged) ProtoMessage() {}
 
 func (x *ListsChanged) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[31]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2598,7 +2700,7 @@ func (x *ListsChanged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListsChanged.ProtoReflect.Descriptor instead.
 func (*ListsChanged) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{31}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ListsChanged) GetChanged() uint32 {
@@ -2613,6 +2715,13 @@ func (x *ListsChanged) GetKept() uint32 {
 		return x.Kept
 	}
 	return 0
+}
+
+func (x *ListsChanged) GetConflict() bool {
+	if x != nil {
+		return x.Conflict
+	}
+	return false
 }
 
 var File_granary_entity_v1_decision_proto protoreflect.FileDescriptor
@@ -2809,27 +2918,36 @@ const file_granary_entity_v1_decision_proto_rawDesc = "" +
 	"\x05trees\x18\x04 \x01(\v2\x1a.granary.trees.v1.EnsembleR\x05trees\"y\n" +
 	"\tSetModels\x120\n" +
 	"\x06models\x18\x01 \x03(\v2\x18.granary.entity.v1.ModelR\x06models\x12:\n" +
-	"\thistories\x18\x02 \x03(\v2\x1c.granary.app.v1.ModelHistoryR\thistories\"\x8e\x01\n" +
+	"\thistories\x18\x02 \x03(\v2\x1c.granary.app.v1.ModelHistoryR\thistories\"\xc4\x01\n" +
 	"\x05Lists\x123\n" +
 	"\x05lists\x18\x01 \x03(\v2\x1d.granary.entity.v1.ListedKeysR\x05lists\x122\n" +
 	"\x05named\x18\x02 \x03(\v2\x1c.granary.entity.v1.NamedListR\x05named\x12\x1c\n" +
-	"\tannounced\x18\x03 \x03(\tR\tannounced\"d\n" +
+	"\tannounced\x18\x03 \x03(\tR\tannounced\x124\n" +
+	"\x06writes\x18\x04 \x03(\v2\x1c.granary.entity.v1.ListWriteR\x06writes\"d\n" +
 	"\n" +
 	"ListedKeys\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04keys\x18\x02 \x03(\tR\x04keys\x12\x18\n" +
 	"\ablocked\x18\x03 \x03(\bR\ablocked\x12\x14\n" +
-	"\x05until\x18\x04 \x03(\x03R\x05until\"\x97\x01\n" +
+	"\x05until\x18\x04 \x03(\x03R\x05until\"\x89\x02\n" +
 	"\vChangeLists\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04keys\x18\x02 \x03(\tR\x04keys\x12\x16\n" +
 	"\x06remove\x18\x03 \x01(\bR\x06remove\x12\x18\n" +
 	"\ablocked\x18\x04 \x01(\bR\ablocked\x12\x14\n" +
 	"\x05until\x18\x05 \x01(\x03R\x05until\x12\x18\n" +
-	"\ashorten\x18\x06 \x01(\bR\ashorten\"<\n" +
+	"\ashorten\x18\x06 \x01(\bR\ashorten\x12<\n" +
+	"\bexpected\x18\a \x03(\v2 .granary.entity.v1.ExpectedEntryR\bexpected\x122\n" +
+	"\x05write\x18\b \x01(\v2\x1c.granary.entity.v1.ListWriteR\x05write\"i\n" +
+	"\rExpectedEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x16\n" +
+	"\x06listed\x18\x02 \x01(\bR\x06listed\x12\x18\n" +
+	"\ablocked\x18\x03 \x01(\bR\ablocked\x12\x14\n" +
+	"\x05until\x18\x04 \x01(\x03R\x05until\"X\n" +
 	"\fListsChanged\x12\x18\n" +
 	"\achanged\x18\x01 \x01(\rR\achanged\x12\x12\n" +
-	"\x04kept\x18\x02 \x01(\rR\x04keptBAZ?github.com/granary-dev/granary/proto/granary/entity/v1;entityv1b\x06proto3"
+	"\x04kept\x18\x02 \x01(\rR\x04kept\x12\x1a\n" +
+	"\bconflict\x18\x03 \x01(\bR\bconflictBAZ?github.com/granary-dev/granary/proto/granary/entity/v1;entityv1b\x06proto3"
 
 var (
 	file_granary_entity_v1_decision_proto_rawDescOnce sync.Once
@@ -2843,7 +2961,7 @@ func file_granary_entity_v1_decision_proto_rawDescGZIP() []byte {
 	return file_granary_entity_v1_decision_proto_rawDescData
 }
 
-var file_granary_entity_v1_decision_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
+var file_granary_entity_v1_decision_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
 var file_granary_entity_v1_decision_proto_goTypes = []any{
 	(*Case)(nil),              // 0: granary.entity.v1.Case
 	(*LinkAlias)(nil),         // 1: granary.entity.v1.LinkAlias
@@ -2876,87 +2994,92 @@ var file_granary_entity_v1_decision_proto_goTypes = []any{
 	(*Lists)(nil),             // 28: granary.entity.v1.Lists
 	(*ListedKeys)(nil),        // 29: granary.entity.v1.ListedKeys
 	(*ChangeLists)(nil),       // 30: granary.entity.v1.ChangeLists
-	(*ListsChanged)(nil),      // 31: granary.entity.v1.ListsChanged
-	(*Flag)(nil),              // 32: granary.entity.v1.Flag
-	(*Label)(nil),             // 33: granary.entity.v1.Label
-	(*Labelling)(nil),         // 34: granary.entity.v1.Labelling
-	(*Delivery)(nil),          // 35: granary.entity.v1.Delivery
-	(*Adjustment)(nil),        // 36: granary.entity.v1.Adjustment
-	(*Mark)(nil),              // 37: granary.entity.v1.Mark
-	(*Adjustments)(nil),       // 38: granary.entity.v1.Adjustments
-	(*Event)(nil),             // 39: granary.entity.v1.Event
-	(*Judgment)(nil),          // 40: granary.entity.v1.Judgment
-	(*Expected)(nil),          // 41: granary.entity.v1.Expected
-	(*RowLabel)(nil),          // 42: granary.entity.v1.RowLabel
-	(*v1.Trainer)(nil),        // 43: granary.fraud.v1.Trainer
-	(*Fitting)(nil),           // 44: granary.entity.v1.Fitting
-	(*Rollout)(nil),           // 45: granary.entity.v1.Rollout
-	(*v1.Example)(nil),        // 46: granary.fraud.v1.Example
-	(*KeptModel)(nil),         // 47: granary.entity.v1.KeptModel
-	(*v11.ModelHistory)(nil),  // 48: granary.app.v1.ModelHistory
-	(*v1.Sampler)(nil),        // 49: granary.fraud.v1.Sampler
-	(*v12.Ensemble)(nil),      // 50: granary.trees.v1.Ensemble
-	(*NamedList)(nil),         // 51: granary.entity.v1.NamedList
+	(*ExpectedEntry)(nil),     // 31: granary.entity.v1.ExpectedEntry
+	(*ListsChanged)(nil),      // 32: granary.entity.v1.ListsChanged
+	(*Flag)(nil),              // 33: granary.entity.v1.Flag
+	(*Label)(nil),             // 34: granary.entity.v1.Label
+	(*Labelling)(nil),         // 35: granary.entity.v1.Labelling
+	(*Delivery)(nil),          // 36: granary.entity.v1.Delivery
+	(*Adjustment)(nil),        // 37: granary.entity.v1.Adjustment
+	(*Mark)(nil),              // 38: granary.entity.v1.Mark
+	(*Adjustments)(nil),       // 39: granary.entity.v1.Adjustments
+	(*Event)(nil),             // 40: granary.entity.v1.Event
+	(*Judgment)(nil),          // 41: granary.entity.v1.Judgment
+	(*Expected)(nil),          // 42: granary.entity.v1.Expected
+	(*RowLabel)(nil),          // 43: granary.entity.v1.RowLabel
+	(*v1.Trainer)(nil),        // 44: granary.fraud.v1.Trainer
+	(*Fitting)(nil),           // 45: granary.entity.v1.Fitting
+	(*Rollout)(nil),           // 46: granary.entity.v1.Rollout
+	(*v1.Example)(nil),        // 47: granary.fraud.v1.Example
+	(*KeptModel)(nil),         // 48: granary.entity.v1.KeptModel
+	(*v11.ModelHistory)(nil),  // 49: granary.app.v1.ModelHistory
+	(*v1.Sampler)(nil),        // 50: granary.fraud.v1.Sampler
+	(*v12.Ensemble)(nil),      // 51: granary.trees.v1.Ensemble
+	(*NamedList)(nil),         // 52: granary.entity.v1.NamedList
+	(*ListWrite)(nil),         // 53: granary.entity.v1.ListWrite
 }
 var file_granary_entity_v1_decision_proto_depIdxs = []int32{
 	11, // 0: granary.entity.v1.Case.opened:type_name -> granary.entity.v1.Open
 	8,  // 1: granary.entity.v1.Case.verdicts:type_name -> granary.entity.v1.Verdict
-	32, // 2: granary.entity.v1.Case.flag:type_name -> granary.entity.v1.Flag
+	33, // 2: granary.entity.v1.Case.flag:type_name -> granary.entity.v1.Flag
 	11, // 3: granary.entity.v1.Case.successor:type_name -> granary.entity.v1.Open
 	7,  // 4: granary.entity.v1.Case.retractions:type_name -> granary.entity.v1.WaitingRetraction
-	32, // 5: granary.entity.v1.Case.successor_flag:type_name -> granary.entity.v1.Flag
+	33, // 5: granary.entity.v1.Case.successor_flag:type_name -> granary.entity.v1.Flag
 	5,  // 6: granary.entity.v1.Case.remnant:type_name -> granary.entity.v1.Remnant
-	33, // 7: granary.entity.v1.Case.claims:type_name -> granary.entity.v1.Label
-	34, // 8: granary.entity.v1.Case.forwarded:type_name -> granary.entity.v1.Labelling
-	34, // 9: granary.entity.v1.Case.aliases:type_name -> granary.entity.v1.Labelling
-	34, // 10: granary.entity.v1.LinkAlias.alias:type_name -> granary.entity.v1.Labelling
-	34, // 11: granary.entity.v1.ClaimsResponse.claims:type_name -> granary.entity.v1.Labelling
+	34, // 7: granary.entity.v1.Case.claims:type_name -> granary.entity.v1.Label
+	35, // 8: granary.entity.v1.Case.forwarded:type_name -> granary.entity.v1.Labelling
+	35, // 9: granary.entity.v1.Case.aliases:type_name -> granary.entity.v1.Labelling
+	35, // 10: granary.entity.v1.LinkAlias.alias:type_name -> granary.entity.v1.Labelling
+	35, // 11: granary.entity.v1.ClaimsResponse.claims:type_name -> granary.entity.v1.Labelling
 	6,  // 12: granary.entity.v1.Remnant.labels:type_name -> granary.entity.v1.RemnantLabel
-	35, // 13: granary.entity.v1.RemnantLabel.deliveries:type_name -> granary.entity.v1.Delivery
-	33, // 14: granary.entity.v1.RemnantLabel.received:type_name -> granary.entity.v1.Label
-	36, // 15: granary.entity.v1.RemnantLabel.sent:type_name -> granary.entity.v1.Adjustment
-	33, // 16: granary.entity.v1.WaitingRetraction.label:type_name -> granary.entity.v1.Label
-	33, // 17: granary.entity.v1.Verdict.latest:type_name -> granary.entity.v1.Label
-	33, // 18: granary.entity.v1.Verdict.waiting:type_name -> granary.entity.v1.Label
-	33, // 19: granary.entity.v1.Verdict.received:type_name -> granary.entity.v1.Label
-	37, // 20: granary.entity.v1.Verdict.marks:type_name -> granary.entity.v1.Mark
-	38, // 21: granary.entity.v1.Verdict.adjusted:type_name -> granary.entity.v1.Adjustments
+	36, // 13: granary.entity.v1.RemnantLabel.deliveries:type_name -> granary.entity.v1.Delivery
+	34, // 14: granary.entity.v1.RemnantLabel.received:type_name -> granary.entity.v1.Label
+	37, // 15: granary.entity.v1.RemnantLabel.sent:type_name -> granary.entity.v1.Adjustment
+	34, // 16: granary.entity.v1.WaitingRetraction.label:type_name -> granary.entity.v1.Label
+	34, // 17: granary.entity.v1.Verdict.latest:type_name -> granary.entity.v1.Label
+	34, // 18: granary.entity.v1.Verdict.waiting:type_name -> granary.entity.v1.Label
+	34, // 19: granary.entity.v1.Verdict.received:type_name -> granary.entity.v1.Label
+	38, // 20: granary.entity.v1.Verdict.marks:type_name -> granary.entity.v1.Mark
+	39, // 21: granary.entity.v1.Verdict.adjusted:type_name -> granary.entity.v1.Adjustments
 	9,  // 22: granary.entity.v1.Verdict.voiding:type_name -> granary.entity.v1.Voiding
-	38, // 23: granary.entity.v1.Verdict.net_amounts:type_name -> granary.entity.v1.Adjustments
-	38, // 24: granary.entity.v1.Voiding.adjusted:type_name -> granary.entity.v1.Adjustments
-	39, // 25: granary.entity.v1.Open.event:type_name -> granary.entity.v1.Event
-	40, // 26: granary.entity.v1.Open.judgment:type_name -> granary.entity.v1.Judgment
-	41, // 27: granary.entity.v1.Open.labels:type_name -> granary.entity.v1.Expected
-	32, // 28: granary.entity.v1.Open.flag:type_name -> granary.entity.v1.Flag
-	42, // 29: granary.entity.v1.Open.row_labels:type_name -> granary.entity.v1.RowLabel
+	39, // 23: granary.entity.v1.Verdict.net_amounts:type_name -> granary.entity.v1.Adjustments
+	39, // 24: granary.entity.v1.Voiding.adjusted:type_name -> granary.entity.v1.Adjustments
+	40, // 25: granary.entity.v1.Open.event:type_name -> granary.entity.v1.Event
+	41, // 26: granary.entity.v1.Open.judgment:type_name -> granary.entity.v1.Judgment
+	42, // 27: granary.entity.v1.Open.labels:type_name -> granary.entity.v1.Expected
+	33, // 28: granary.entity.v1.Open.flag:type_name -> granary.entity.v1.Flag
+	43, // 29: granary.entity.v1.Open.row_labels:type_name -> granary.entity.v1.RowLabel
 	11, // 30: granary.entity.v1.Fetched.open:type_name -> granary.entity.v1.Open
 	5,  // 31: granary.entity.v1.Close.remnant:type_name -> granary.entity.v1.Remnant
-	43, // 32: granary.entity.v1.Trainer.sample:type_name -> granary.fraud.v1.Trainer
+	44, // 32: granary.entity.v1.Trainer.sample:type_name -> granary.fraud.v1.Trainer
 	18, // 33: granary.entity.v1.Trainer.training:type_name -> granary.entity.v1.Training
-	44, // 34: granary.entity.v1.Trainer.fitting:type_name -> granary.entity.v1.Fitting
-	45, // 35: granary.entity.v1.Trainer.rollout:type_name -> granary.entity.v1.Rollout
+	45, // 34: granary.entity.v1.Trainer.fitting:type_name -> granary.entity.v1.Fitting
+	46, // 35: granary.entity.v1.Trainer.rollout:type_name -> granary.entity.v1.Rollout
 	26, // 36: granary.entity.v1.Training.models:type_name -> granary.entity.v1.Model
-	46, // 37: granary.entity.v1.Supply.examples:type_name -> granary.fraud.v1.Example
+	47, // 37: granary.entity.v1.Supply.examples:type_name -> granary.fraud.v1.Example
 	18, // 38: granary.entity.v1.Supply.training:type_name -> granary.entity.v1.Training
 	22, // 39: granary.entity.v1.OutdatedRequest.order:type_name -> granary.entity.v1.HistoryOrder
-	46, // 40: granary.entity.v1.OutdatedResponse.examples:type_name -> granary.fraud.v1.Example
+	47, // 40: granary.entity.v1.OutdatedResponse.examples:type_name -> granary.fraud.v1.Example
 	18, // 41: granary.entity.v1.OutdatedResponse.training:type_name -> granary.entity.v1.Training
-	47, // 42: granary.entity.v1.OutdatedResponse.live:type_name -> granary.entity.v1.KeptModel
-	48, // 43: granary.entity.v1.OutdatedResponse.histories:type_name -> granary.app.v1.ModelHistory
-	46, // 44: granary.entity.v1.Offer.example:type_name -> granary.fraud.v1.Example
+	48, // 42: granary.entity.v1.OutdatedResponse.live:type_name -> granary.entity.v1.KeptModel
+	49, // 43: granary.entity.v1.OutdatedResponse.histories:type_name -> granary.app.v1.ModelHistory
+	47, // 44: granary.entity.v1.Offer.example:type_name -> granary.fraud.v1.Example
 	26, // 45: granary.entity.v1.Models.models:type_name -> granary.entity.v1.Model
-	49, // 46: granary.entity.v1.Models.sampler:type_name -> granary.fraud.v1.Sampler
-	48, // 47: granary.entity.v1.Models.histories:type_name -> granary.app.v1.ModelHistory
-	50, // 48: granary.entity.v1.Model.trees:type_name -> granary.trees.v1.Ensemble
+	50, // 46: granary.entity.v1.Models.sampler:type_name -> granary.fraud.v1.Sampler
+	49, // 47: granary.entity.v1.Models.histories:type_name -> granary.app.v1.ModelHistory
+	51, // 48: granary.entity.v1.Model.trees:type_name -> granary.trees.v1.Ensemble
 	26, // 49: granary.entity.v1.SetModels.models:type_name -> granary.entity.v1.Model
-	48, // 50: granary.entity.v1.SetModels.histories:type_name -> granary.app.v1.ModelHistory
+	49, // 50: granary.entity.v1.SetModels.histories:type_name -> granary.app.v1.ModelHistory
 	29, // 51: granary.entity.v1.Lists.lists:type_name -> granary.entity.v1.ListedKeys
-	51, // 52: granary.entity.v1.Lists.named:type_name -> granary.entity.v1.NamedList
-	53, // [53:53] is the sub-list for method output_type
-	53, // [53:53] is the sub-list for method input_type
-	53, // [53:53] is the sub-list for extension type_name
-	53, // [53:53] is the sub-list for extension extendee
-	0,  // [0:53] is the sub-list for field type_name
+	52, // 52: granary.entity.v1.Lists.named:type_name -> granary.entity.v1.NamedList
+	53, // 53: granary.entity.v1.Lists.writes:type_name -> granary.entity.v1.ListWrite
+	31, // 54: granary.entity.v1.ChangeLists.expected:type_name -> granary.entity.v1.ExpectedEntry
+	53, // 55: granary.entity.v1.ChangeLists.write:type_name -> granary.entity.v1.ListWrite
+	56, // [56:56] is the sub-list for method output_type
+	56, // [56:56] is the sub-list for method input_type
+	56, // [56:56] is the sub-list for extension type_name
+	56, // [56:56] is the sub-list for extension extendee
+	0,  // [0:56] is the sub-list for field type_name
 }
 
 func init() { file_granary_entity_v1_decision_proto_init() }
@@ -2974,7 +3097,7 @@ func file_granary_entity_v1_decision_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_entity_v1_decision_proto_rawDesc), len(file_granary_entity_v1_decision_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   32,
+			NumMessages:   33,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1944,6 +1944,18 @@ func (m *Lists) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if len(m.Writes) > 0 {
+		for iNdEx := len(m.Writes) - 1; iNdEx >= 0; iNdEx-- {
+			size, err := m.Writes[iNdEx].MarshalToSizedBufferVT(dAtA[:i])
+			if err != nil {
+				return 0, err
+			}
+			i -= size
+			i = protohelpers.EncodeVarint(dAtA, i, uint64(size))
+			i--
+			dAtA[i] = 0x22
+		}
+	}
 	if len(m.Announced) > 0 {
 		for iNdEx := len(m.Announced) - 1; iNdEx >= 0; iNdEx-- {
 			i -= len(m.Announced[iNdEx])
@@ -2083,6 +2095,28 @@ func (m *ChangeLists) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Write != nil {
+		size, err := m.Write.MarshalToSizedBufferVT(dAtA[:i])
+		if err != nil {
+			return 0, err
+		}
+		i -= size
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(size))
+		i--
+		dAtA[i] = 0x42
+	}
+	if len(m.Expected) > 0 {
+		for iNdEx := len(m.Expected) - 1; iNdEx >= 0; iNdEx-- {
+			size, err := m.Expected[iNdEx].MarshalToSizedBufferVT(dAtA[:i])
+			if err != nil {
+				return 0, err
+			}
+			i -= size
+			i = protohelpers.EncodeVarint(dAtA, i, uint64(size))
+			i--
+			dAtA[i] = 0x3a
+		}
+	}
 	if m.Shorten {
 		i--
 		dAtA[i] = 1
@@ -2125,6 +2159,58 @@ func (m *ChangeLists) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	return len(dAtA) - i, nil
 }
 
+func (m *ExpectedEntry) MarshalVT() (dAtA []byte, err error) {
+	if m == nil {
+		return nil, nil
+	}
+	size := m.SizeVT()
+	dAtA = make([]byte, size)
+	n, err := m.MarshalToSizedBufferVT(dAtA[:size])
+	if err != nil {
+		return nil, err
+	}
+	return dAtA[:n], nil
+}
+
+func (m *ExpectedEntry) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
+	if m == nil {
+		return 0, nil
+	}
+	i := len(dAtA)
+	_ = i
+	var l int
+	_ = l
+	if m.unknownFields != nil {
+		i -= len(m.unknownFields)
+		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.Until != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Until))
+		i--
+		dAtA[i] = 0x20
+	}
+	if m.Blocked {
+		i--
+		dAtA[i] = 1
+		i--
+		dAtA[i] = 0x18
+	}
+	if m.Listed {
+		i--
+		dAtA[i] = 1
+		i--
+		dAtA[i] = 0x10
+	}
+	if len(m.Key) > 0 {
+		i -= len(m.Key)
+		copy(dAtA[i:], m.Key)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.Key)))
+		i--
+		dAtA[i] = 0xa
+	}
+	return len(dAtA) - i, nil
+}
+
 func (m *ListsChanged) MarshalVT() (dAtA []byte, err error) {
 	if m == nil {
 		return nil, nil
@@ -2149,6 +2235,12 @@ func (m *ListsChanged) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.Conflict {
+		i--
+		dAtA[i] = 1
+		i--
+		dAtA[i] = 0x18
 	}
 	if m.Kept != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Kept))
@@ -3005,6 +3097,12 @@ func (m *Lists) SizeVT() (n int) {
 			n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 		}
 	}
+	if len(m.Writes) > 0 {
+		for _, e := range m.Writes {
+			l = e.SizeVT()
+			n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+		}
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -3067,6 +3165,39 @@ func (m *ChangeLists) SizeVT() (n int) {
 	if m.Shorten {
 		n += 2
 	}
+	if len(m.Expected) > 0 {
+		for _, e := range m.Expected {
+			l = e.SizeVT()
+			n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+		}
+	}
+	if m.Write != nil {
+		l = m.Write.SizeVT()
+		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	n += len(m.unknownFields)
+	return n
+}
+
+func (m *ExpectedEntry) SizeVT() (n int) {
+	if m == nil {
+		return 0
+	}
+	var l int
+	_ = l
+	l = len(m.Key)
+	if l > 0 {
+		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if m.Listed {
+		n += 2
+	}
+	if m.Blocked {
+		n += 2
+	}
+	if m.Until != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.Until))
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -3082,6 +3213,9 @@ func (m *ListsChanged) SizeVT() (n int) {
 	}
 	if m.Kept != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.Kept))
+	}
+	if m.Conflict {
+		n += 2
 	}
 	n += len(m.unknownFields)
 	return n
@@ -5053,6 +5187,16 @@ func (m *Lists) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			m.Announced = append(m.Announced, string(dAtA[iNdEx:postIndex]))
 			iNdEx = postIndex
+		case 4:
+			var postIndex int
+			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Writes"); err != nil {
+				return err
+			}
+			m.Writes = append(m.Writes, &ListWrite{})
+			if err := m.Writes[len(m.Writes)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -5217,6 +5361,75 @@ func (m *ChangeLists) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			v = int(varint)
 			m.Shorten = bool(v != 0)
+		case 7:
+			var postIndex int
+			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Expected"); err != nil {
+				return err
+			}
+			m.Expected = append(m.Expected, &ExpectedEntry{})
+			if err := m.Expected[len(m.Expected)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
+		case 8:
+			var postIndex int
+			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Write"); err != nil {
+				return err
+			}
+			if m.Write == nil {
+				m.Write = &ListWrite{}
+			}
+			if err := m.Write.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
+		default:
+			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
+				return err
+			}
+		}
+	}
+
+	if iNdEx > l {
+		return io.ErrUnexpectedEOF
+	}
+	return nil
+}
+func (m *ExpectedEntry) UnmarshalVT(dAtA []byte) (err error) {
+	l := len(dAtA)
+	iNdEx := 0
+	for iNdEx < l {
+		preIndex := iNdEx
+		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "ExpectedEntry")
+		if err != nil {
+			return err
+		}
+		iNdEx = next
+		switch fieldNum {
+		case 1:
+			if m.Key, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Key"); err != nil {
+				return err
+			}
+		case 2:
+			var v int
+			var varint uint64
+			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Listed"); err != nil {
+				return err
+			}
+			v = int(varint)
+			m.Listed = bool(v != 0)
+		case 3:
+			var v int
+			var varint uint64
+			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Blocked"); err != nil {
+				return err
+			}
+			v = int(varint)
+			m.Blocked = bool(v != 0)
+		case 4:
+			if m.Until, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Until"); err != nil {
+				return err
+			}
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -5248,6 +5461,14 @@ func (m *ListsChanged) UnmarshalVT(dAtA []byte) (err error) {
 			if m.Kept, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Kept"); err != nil {
 				return err
 			}
+		case 3:
+			var v int
+			var varint uint64
+			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Conflict"); err != nil {
+				return err
+			}
+			v = int(varint)
+			m.Conflict = bool(v != 0)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -7232,6 +7453,16 @@ func (m *Lists) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			m.Announced = append(m.Announced, stringValue)
 			iNdEx = postIndex
+		case 4:
+			var postIndex int
+			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Writes"); err != nil {
+				return err
+			}
+			m.Writes = append(m.Writes, &ListWrite{})
+			if err := m.Writes[len(m.Writes)-1].UnmarshalVTUnsafe(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -7404,6 +7635,75 @@ func (m *ChangeLists) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			v = int(varint)
 			m.Shorten = bool(v != 0)
+		case 7:
+			var postIndex int
+			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Expected"); err != nil {
+				return err
+			}
+			m.Expected = append(m.Expected, &ExpectedEntry{})
+			if err := m.Expected[len(m.Expected)-1].UnmarshalVTUnsafe(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
+		case 8:
+			var postIndex int
+			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Write"); err != nil {
+				return err
+			}
+			if m.Write == nil {
+				m.Write = &ListWrite{}
+			}
+			if err := m.Write.UnmarshalVTUnsafe(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
+		default:
+			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
+				return err
+			}
+		}
+	}
+
+	if iNdEx > l {
+		return io.ErrUnexpectedEOF
+	}
+	return nil
+}
+func (m *ExpectedEntry) UnmarshalVTUnsafe(dAtA []byte) (err error) {
+	l := len(dAtA)
+	iNdEx := 0
+	for iNdEx < l {
+		preIndex := iNdEx
+		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "ExpectedEntry")
+		if err != nil {
+			return err
+		}
+		iNdEx = next
+		switch fieldNum {
+		case 1:
+			if m.Key, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Key"); err != nil {
+				return err
+			}
+		case 2:
+			var v int
+			var varint uint64
+			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Listed"); err != nil {
+				return err
+			}
+			v = int(varint)
+			m.Listed = bool(v != 0)
+		case 3:
+			var v int
+			var varint uint64
+			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Blocked"); err != nil {
+				return err
+			}
+			v = int(varint)
+			m.Blocked = bool(v != 0)
+		case 4:
+			if m.Until, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Until"); err != nil {
+				return err
+			}
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -7435,6 +7735,14 @@ func (m *ListsChanged) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			if m.Kept, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Kept"); err != nil {
 				return err
 			}
+		case 3:
+			var v int
+			var varint uint64
+			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Conflict"); err != nil {
+				return err
+			}
+			v = int(varint)
+			m.Conflict = bool(v != 0)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err

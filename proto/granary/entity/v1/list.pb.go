@@ -268,7 +268,11 @@ type EditList struct {
 	// The generation that the sender has read, or 0 for an empty list.
 	Generation uint64 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
 	// Ordered by key, and each key once.
-	Edits         []*ListEdit `protobuf:"bytes,3,rep,name=edits,proto3" json:"edits,omitempty"`
+	Edits []*ListEdit `protobuf:"bytes,3,rep,name=edits,proto3" json:"edits,omitempty"`
+	// The rows that the sender has read. From version 4 of the kind, it is a conflict if one has other values.
+	Expected []*ListEdit `protobuf:"bytes,4,rep,name=expected,proto3" json:"expected,omitempty"`
+	// The author and the request.
+	Write         *ListWrite `protobuf:"bytes,5,opt,name=write,proto3" json:"write,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -324,6 +328,120 @@ func (x *EditList) GetEdits() []*ListEdit {
 	return nil
 }
 
+func (x *EditList) GetExpected() []*ListEdit {
+	if x != nil {
+		return x.Expected
+	}
+	return nil
+}
+
+func (x *EditList) GetWrite() *ListWrite {
+	if x != nil {
+		return x.Write
+	}
+	return nil
+}
+
+// ListWrite records who has changed a list. It has hashes instead of keys, so an erased key does not stay in it.
+type ListWrite struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The principal, or empty without access control.
+	Author string `protobuf:"bytes,1,opt,name=author,proto3" json:"author,omitempty"`
+	// The author's display name.
+	AuthorName string `protobuf:"bytes,2,opt,name=author_name,json=authorName,proto3" json:"author_name,omitempty"`
+	// For the block and allow lists, a hash of the request, which identifies a retry.
+	Request uint32 `protobuf:"fixed32,3,opt,name=request,proto3" json:"request,omitempty"`
+	// The journal time.
+	Time int64 `protobuf:"varint,4,opt,name=time,proto3" json:"time,omitempty"`
+	// The named list, or block_list for both built-in lists.
+	List string `protobuf:"bytes,5,opt,name=list,proto3" json:"list,omitempty"`
+	// The hashes of the keys. Empty if there were too many.
+	Keys []uint32 `protobuf:"fixed32,6,rep,packed,name=keys,proto3" json:"keys,omitempty"`
+	// All rows were replaced.
+	Replaced      bool `protobuf:"varint,7,opt,name=replaced,proto3" json:"replaced,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListWrite) Reset() {
+	*x = ListWrite{}
+	mi := &file_granary_entity_v1_list_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListWrite) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListWrite) ProtoMessage() {}
+
+func (x *ListWrite) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_list_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListWrite.ProtoReflect.Descriptor instead.
+func (*ListWrite) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_list_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *ListWrite) GetAuthor() string {
+	if x != nil {
+		return x.Author
+	}
+	return ""
+}
+
+func (x *ListWrite) GetAuthorName() string {
+	if x != nil {
+		return x.AuthorName
+	}
+	return ""
+}
+
+func (x *ListWrite) GetRequest() uint32 {
+	if x != nil {
+		return x.Request
+	}
+	return 0
+}
+
+func (x *ListWrite) GetTime() int64 {
+	if x != nil {
+		return x.Time
+	}
+	return 0
+}
+
+func (x *ListWrite) GetList() string {
+	if x != nil {
+		return x.List
+	}
+	return ""
+}
+
+func (x *ListWrite) GetKeys() []uint32 {
+	if x != nil {
+		return x.Keys
+	}
+	return nil
+}
+
+func (x *ListWrite) GetReplaced() bool {
+	if x != nil {
+		return x.Replaced
+	}
+	return false
+}
+
 // InstallList gives a named list new parts. The reply is a ListWritten.
 type InstallList struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -334,14 +452,18 @@ type InstallList struct {
 	// The time before the first part was written, in Unix microseconds.
 	Started int64 `protobuf:"varint,3,opt,name=started,proto3" json:"started,omitempty"`
 	// The pages of the upload, which are no longer needed.
-	Pages         []string `protobuf:"bytes,4,rep,name=pages,proto3" json:"pages,omitempty"`
+	Pages []string `protobuf:"bytes,4,rep,name=pages,proto3" json:"pages,omitempty"`
+	// If set, the revision that the sender has read. From version 4 of the kind, another one is a conflict.
+	ExpectedRevision string `protobuf:"bytes,5,opt,name=expected_revision,json=expectedRevision,proto3" json:"expected_revision,omitempty"`
+	// The author of a replacement.
+	Write         *ListWrite `protobuf:"bytes,6,opt,name=write,proto3" json:"write,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *InstallList) Reset() {
 	*x = InstallList{}
-	mi := &file_granary_entity_v1_list_proto_msgTypes[4]
+	mi := &file_granary_entity_v1_list_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -353,7 +475,7 @@ func (x *InstallList) String() string {
 func (*InstallList) ProtoMessage() {}
 
 func (x *InstallList) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_list_proto_msgTypes[4]
+	mi := &file_granary_entity_v1_list_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -366,7 +488,7 @@ func (x *InstallList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstallList.ProtoReflect.Descriptor instead.
 func (*InstallList) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_list_proto_rawDescGZIP(), []int{4}
+	return file_granary_entity_v1_list_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *InstallList) GetList() *NamedList {
@@ -397,6 +519,20 @@ func (x *InstallList) GetPages() []string {
 	return nil
 }
 
+func (x *InstallList) GetExpectedRevision() string {
+	if x != nil {
+		return x.ExpectedRevision
+	}
+	return ""
+}
+
+func (x *InstallList) GetWrite() *ListWrite {
+	if x != nil {
+		return x.Write
+	}
+	return nil
+}
+
 // ListWritten is the reply to an EditList or an InstallList.
 type ListWritten struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -412,7 +548,7 @@ type ListWritten struct {
 
 func (x *ListWritten) Reset() {
 	*x = ListWritten{}
-	mi := &file_granary_entity_v1_list_proto_msgTypes[5]
+	mi := &file_granary_entity_v1_list_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -424,7 +560,7 @@ func (x *ListWritten) String() string {
 func (*ListWritten) ProtoMessage() {}
 
 func (x *ListWritten) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_list_proto_msgTypes[5]
+	mi := &file_granary_entity_v1_list_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -437,7 +573,7 @@ func (x *ListWritten) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWritten.ProtoReflect.Descriptor instead.
 func (*ListWritten) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_list_proto_rawDescGZIP(), []int{5}
+	return file_granary_entity_v1_list_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ListWritten) GetConflict() bool {
@@ -472,7 +608,7 @@ type AnnounceListParts struct {
 
 func (x *AnnounceListParts) Reset() {
 	*x = AnnounceListParts{}
-	mi := &file_granary_entity_v1_list_proto_msgTypes[6]
+	mi := &file_granary_entity_v1_list_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -484,7 +620,7 @@ func (x *AnnounceListParts) String() string {
 func (*AnnounceListParts) ProtoMessage() {}
 
 func (x *AnnounceListParts) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_list_proto_msgTypes[6]
+	mi := &file_granary_entity_v1_list_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -497,7 +633,7 @@ func (x *AnnounceListParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceListParts.ProtoReflect.Descriptor instead.
 func (*AnnounceListParts) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_list_proto_rawDescGZIP(), []int{6}
+	return file_granary_entity_v1_list_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *AnnounceListParts) GetParts() []string {
@@ -518,7 +654,7 @@ type ReleaseListParts struct {
 
 func (x *ReleaseListParts) Reset() {
 	*x = ReleaseListParts{}
-	mi := &file_granary_entity_v1_list_proto_msgTypes[7]
+	mi := &file_granary_entity_v1_list_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -530,7 +666,7 @@ func (x *ReleaseListParts) String() string {
 func (*ReleaseListParts) ProtoMessage() {}
 
 func (x *ReleaseListParts) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_list_proto_msgTypes[7]
+	mi := &file_granary_entity_v1_list_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -543,7 +679,7 @@ func (x *ReleaseListParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseListParts.ProtoReflect.Descriptor instead.
 func (*ReleaseListParts) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_list_proto_rawDescGZIP(), []int{7}
+	return file_granary_entity_v1_list_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ReleaseListParts) GetParts() []string {
@@ -562,7 +698,7 @@ type DropListPart struct {
 
 func (x *DropListPart) Reset() {
 	*x = DropListPart{}
-	mi := &file_granary_entity_v1_list_proto_msgTypes[8]
+	mi := &file_granary_entity_v1_list_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -574,7 +710,7 @@ func (x *DropListPart) String() string {
 func (*DropListPart) ProtoMessage() {}
 
 func (x *DropListPart) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_list_proto_msgTypes[8]
+	mi := &file_granary_entity_v1_list_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -587,7 +723,7 @@ func (x *DropListPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropListPart.ProtoReflect.Descriptor instead.
 func (*DropListPart) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_list_proto_rawDescGZIP(), []int{8}
+	return file_granary_entity_v1_list_proto_rawDescGZIP(), []int{9}
 }
 
 var File_granary_entity_v1_list_proto protoreflect.FileDescriptor
@@ -613,18 +749,31 @@ const file_granary_entity_v1_list_proto_rawDesc = "" +
 	"\x04text\x18\x01 \x01(\tR\x04text\x12\x12\n" +
 	"\x04ends\x18\x02 \x03(\aR\x04ends\x12\x18\n" +
 	"\aparents\x18\x03 \x03(\rR\aparents\x12,\n" +
-	"\x04spec\x18\x04 \x01(\v2\x18.granary.app.v1.ListSpecR\x04spec\"\x8b\x01\n" +
+	"\x04spec\x18\x04 \x01(\v2\x18.granary.app.v1.ListSpecR\x04spec\"\xf8\x01\n" +
 	"\bEditList\x12,\n" +
 	"\x04spec\x18\x01 \x01(\v2\x18.granary.app.v1.ListSpecR\x04spec\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x02 \x01(\x04R\n" +
 	"generation\x121\n" +
-	"\x05edits\x18\x03 \x03(\v2\x1b.granary.entity.v1.ListEditR\x05edits\"\xa6\x01\n" +
+	"\x05edits\x18\x03 \x03(\v2\x1b.granary.entity.v1.ListEditR\x05edits\x127\n" +
+	"\bexpected\x18\x04 \x03(\v2\x1b.granary.entity.v1.ListEditR\bexpected\x122\n" +
+	"\x05write\x18\x05 \x01(\v2\x1c.granary.entity.v1.ListWriteR\x05write\"\xb6\x01\n" +
+	"\tListWrite\x12\x16\n" +
+	"\x06author\x18\x01 \x01(\tR\x06author\x12\x1f\n" +
+	"\vauthor_name\x18\x02 \x01(\tR\n" +
+	"authorName\x12\x18\n" +
+	"\arequest\x18\x03 \x01(\aR\arequest\x12\x12\n" +
+	"\x04time\x18\x04 \x01(\x03R\x04time\x12\x12\n" +
+	"\x04list\x18\x05 \x01(\tR\x04list\x12\x12\n" +
+	"\x04keys\x18\x06 \x03(\aR\x04keys\x12\x1a\n" +
+	"\breplaced\x18\a \x01(\bR\breplaced\"\x87\x02\n" +
 	"\vInstallList\x120\n" +
 	"\x04list\x18\x01 \x01(\v2\x1c.granary.entity.v1.NamedListR\x04list\x125\n" +
 	"\aentries\x18\x02 \x03(\v2\x1b.granary.entity.v1.EntryRefR\aentries\x12\x18\n" +
 	"\astarted\x18\x03 \x01(\x03R\astarted\x12\x14\n" +
-	"\x05pages\x18\x04 \x03(\tR\x05pages\"W\n" +
+	"\x05pages\x18\x04 \x03(\tR\x05pages\x12+\n" +
+	"\x11expected_revision\x18\x05 \x01(\tR\x10expectedRevision\x122\n" +
+	"\x05write\x18\x06 \x01(\v2\x1c.granary.entity.v1.ListWriteR\x05write\"W\n" +
 	"\vListWritten\x12\x1a\n" +
 	"\bconflict\x18\x01 \x01(\bR\bconflict\x12\x18\n" +
 	"\achanged\x18\x02 \x01(\rR\achanged\x12\x12\n" +
@@ -647,33 +796,37 @@ func file_granary_entity_v1_list_proto_rawDescGZIP() []byte {
 	return file_granary_entity_v1_list_proto_rawDescData
 }
 
-var file_granary_entity_v1_list_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_granary_entity_v1_list_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_granary_entity_v1_list_proto_goTypes = []any{
 	(*NamedList)(nil),         // 0: granary.entity.v1.NamedList
 	(*ListEdit)(nil),          // 1: granary.entity.v1.ListEdit
 	(*ListPart)(nil),          // 2: granary.entity.v1.ListPart
 	(*EditList)(nil),          // 3: granary.entity.v1.EditList
-	(*InstallList)(nil),       // 4: granary.entity.v1.InstallList
-	(*ListWritten)(nil),       // 5: granary.entity.v1.ListWritten
-	(*AnnounceListParts)(nil), // 6: granary.entity.v1.AnnounceListParts
-	(*ReleaseListParts)(nil),  // 7: granary.entity.v1.ReleaseListParts
-	(*DropListPart)(nil),      // 8: granary.entity.v1.DropListPart
-	(*v1.ListSpec)(nil),       // 9: granary.app.v1.ListSpec
-	(*EntryRef)(nil),          // 10: granary.entity.v1.EntryRef
+	(*ListWrite)(nil),         // 4: granary.entity.v1.ListWrite
+	(*InstallList)(nil),       // 5: granary.entity.v1.InstallList
+	(*ListWritten)(nil),       // 6: granary.entity.v1.ListWritten
+	(*AnnounceListParts)(nil), // 7: granary.entity.v1.AnnounceListParts
+	(*ReleaseListParts)(nil),  // 8: granary.entity.v1.ReleaseListParts
+	(*DropListPart)(nil),      // 9: granary.entity.v1.DropListPart
+	(*v1.ListSpec)(nil),       // 10: granary.app.v1.ListSpec
+	(*EntryRef)(nil),          // 11: granary.entity.v1.EntryRef
 }
 var file_granary_entity_v1_list_proto_depIdxs = []int32{
-	9,  // 0: granary.entity.v1.NamedList.spec:type_name -> granary.app.v1.ListSpec
+	10, // 0: granary.entity.v1.NamedList.spec:type_name -> granary.app.v1.ListSpec
 	2,  // 1: granary.entity.v1.NamedList.edits:type_name -> granary.entity.v1.ListPart
-	9,  // 2: granary.entity.v1.ListPart.spec:type_name -> granary.app.v1.ListSpec
-	9,  // 3: granary.entity.v1.EditList.spec:type_name -> granary.app.v1.ListSpec
+	10, // 2: granary.entity.v1.ListPart.spec:type_name -> granary.app.v1.ListSpec
+	10, // 3: granary.entity.v1.EditList.spec:type_name -> granary.app.v1.ListSpec
 	1,  // 4: granary.entity.v1.EditList.edits:type_name -> granary.entity.v1.ListEdit
-	0,  // 5: granary.entity.v1.InstallList.list:type_name -> granary.entity.v1.NamedList
-	10, // 6: granary.entity.v1.InstallList.entries:type_name -> granary.entity.v1.EntryRef
-	7,  // [7:7] is the sub-list for method output_type
-	7,  // [7:7] is the sub-list for method input_type
-	7,  // [7:7] is the sub-list for extension type_name
-	7,  // [7:7] is the sub-list for extension extendee
-	0,  // [0:7] is the sub-list for field type_name
+	1,  // 5: granary.entity.v1.EditList.expected:type_name -> granary.entity.v1.ListEdit
+	4,  // 6: granary.entity.v1.EditList.write:type_name -> granary.entity.v1.ListWrite
+	0,  // 7: granary.entity.v1.InstallList.list:type_name -> granary.entity.v1.NamedList
+	11, // 8: granary.entity.v1.InstallList.entries:type_name -> granary.entity.v1.EntryRef
+	4,  // 9: granary.entity.v1.InstallList.write:type_name -> granary.entity.v1.ListWrite
+	10, // [10:10] is the sub-list for method output_type
+	10, // [10:10] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_granary_entity_v1_list_proto_init() }
@@ -688,7 +841,7 @@ func file_granary_entity_v1_list_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_entity_v1_list_proto_rawDesc), len(file_granary_entity_v1_list_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   9,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -252,6 +252,28 @@ func (m *EditList) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Write != nil {
+		size, err := m.Write.MarshalToSizedBufferVT(dAtA[:i])
+		if err != nil {
+			return 0, err
+		}
+		i -= size
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(size))
+		i--
+		dAtA[i] = 0x2a
+	}
+	if len(m.Expected) > 0 {
+		for iNdEx := len(m.Expected) - 1; iNdEx >= 0; iNdEx-- {
+			size, err := m.Expected[iNdEx].MarshalToSizedBufferVT(dAtA[:i])
+			if err != nil {
+				return 0, err
+			}
+			i -= size
+			i = protohelpers.EncodeVarint(dAtA, i, uint64(size))
+			i--
+			dAtA[i] = 0x22
+		}
+	}
 	if len(m.Edits) > 0 {
 		for iNdEx := len(m.Edits) - 1; iNdEx >= 0; iNdEx-- {
 			size, err := m.Edits[iNdEx].MarshalToSizedBufferVT(dAtA[:i])
@@ -282,6 +304,81 @@ func (m *EditList) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	return len(dAtA) - i, nil
 }
 
+func (m *ListWrite) MarshalVT() (dAtA []byte, err error) {
+	if m == nil {
+		return nil, nil
+	}
+	size := m.SizeVT()
+	dAtA = make([]byte, size)
+	n, err := m.MarshalToSizedBufferVT(dAtA[:size])
+	if err != nil {
+		return nil, err
+	}
+	return dAtA[:n], nil
+}
+
+func (m *ListWrite) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
+	if m == nil {
+		return 0, nil
+	}
+	i := len(dAtA)
+	_ = i
+	var l int
+	_ = l
+	if m.unknownFields != nil {
+		i -= len(m.unknownFields)
+		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.Replaced {
+		i--
+		dAtA[i] = 1
+		i--
+		dAtA[i] = 0x38
+	}
+	if len(m.Keys) > 0 {
+		for iNdEx := len(m.Keys) - 1; iNdEx >= 0; iNdEx-- {
+			i -= 4
+			binary.LittleEndian.PutUint32(dAtA[i:], uint32(m.Keys[iNdEx]))
+		}
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.Keys)*4))
+		i--
+		dAtA[i] = 0x32
+	}
+	if len(m.List) > 0 {
+		i -= len(m.List)
+		copy(dAtA[i:], m.List)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.List)))
+		i--
+		dAtA[i] = 0x2a
+	}
+	if m.Time != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Time))
+		i--
+		dAtA[i] = 0x20
+	}
+	if m.Request != 0 {
+		i -= 4
+		binary.LittleEndian.PutUint32(dAtA[i:], uint32(m.Request))
+		i--
+		dAtA[i] = 0x1d
+	}
+	if len(m.AuthorName) > 0 {
+		i -= len(m.AuthorName)
+		copy(dAtA[i:], m.AuthorName)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.AuthorName)))
+		i--
+		dAtA[i] = 0x12
+	}
+	if len(m.Author) > 0 {
+		i -= len(m.Author)
+		copy(dAtA[i:], m.Author)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.Author)))
+		i--
+		dAtA[i] = 0xa
+	}
+	return len(dAtA) - i, nil
+}
+
 func (m *InstallList) MarshalVT() (dAtA []byte, err error) {
 	if m == nil {
 		return nil, nil
@@ -306,6 +403,23 @@ func (m *InstallList) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.Write != nil {
+		size, err := m.Write.MarshalToSizedBufferVT(dAtA[:i])
+		if err != nil {
+			return 0, err
+		}
+		i -= size
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(size))
+		i--
+		dAtA[i] = 0x32
+	}
+	if len(m.ExpectedRevision) > 0 {
+		i -= len(m.ExpectedRevision)
+		copy(dAtA[i:], m.ExpectedRevision)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.ExpectedRevision)))
+		i--
+		dAtA[i] = 0x2a
 	}
 	if len(m.Pages) > 0 {
 		for iNdEx := len(m.Pages) - 1; iNdEx >= 0; iNdEx-- {
@@ -602,6 +716,50 @@ func (m *EditList) SizeVT() (n int) {
 			n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 		}
 	}
+	if len(m.Expected) > 0 {
+		for _, e := range m.Expected {
+			l = e.SizeVT()
+			n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+		}
+	}
+	if m.Write != nil {
+		l = m.Write.SizeVT()
+		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	n += len(m.unknownFields)
+	return n
+}
+
+func (m *ListWrite) SizeVT() (n int) {
+	if m == nil {
+		return 0
+	}
+	var l int
+	_ = l
+	l = len(m.Author)
+	if l > 0 {
+		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	l = len(m.AuthorName)
+	if l > 0 {
+		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if m.Request != 0 {
+		n += 5
+	}
+	if m.Time != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.Time))
+	}
+	l = len(m.List)
+	if l > 0 {
+		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if len(m.Keys) > 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(len(m.Keys)*4)) + len(m.Keys)*4
+	}
+	if m.Replaced {
+		n += 2
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -630,6 +788,14 @@ func (m *InstallList) SizeVT() (n int) {
 			l = len(s)
 			n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 		}
+	}
+	l = len(m.ExpectedRevision)
+	if l > 0 {
+		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if m.Write != nil {
+		l = m.Write.SizeVT()
+		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -946,6 +1112,116 @@ func (m *EditList) UnmarshalVT(dAtA []byte) (err error) {
 				return err
 			}
 			iNdEx = postIndex
+		case 4:
+			var postIndex int
+			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Expected"); err != nil {
+				return err
+			}
+			m.Expected = append(m.Expected, &ListEdit{})
+			if err := m.Expected[len(m.Expected)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
+		case 5:
+			var postIndex int
+			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Write"); err != nil {
+				return err
+			}
+			if m.Write == nil {
+				m.Write = &ListWrite{}
+			}
+			if err := m.Write.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
+		default:
+			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
+				return err
+			}
+		}
+	}
+
+	if iNdEx > l {
+		return io.ErrUnexpectedEOF
+	}
+	return nil
+}
+func (m *ListWrite) UnmarshalVT(dAtA []byte) (err error) {
+	l := len(dAtA)
+	iNdEx := 0
+	for iNdEx < l {
+		preIndex := iNdEx
+		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "ListWrite")
+		if err != nil {
+			return err
+		}
+		iNdEx = next
+		switch fieldNum {
+		case 1:
+			if m.Author, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Author"); err != nil {
+				return err
+			}
+		case 2:
+			if m.AuthorName, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "AuthorName"); err != nil {
+				return err
+			}
+		case 3:
+			if wireType != 5 {
+				return decode.WrongType(wireType, "Request")
+			}
+			m.Request = 0
+			if (iNdEx + 4) > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.Request = uint32(binary.LittleEndian.Uint32(dAtA[iNdEx:]))
+			iNdEx += 4
+		case 4:
+			if m.Time, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Time"); err != nil {
+				return err
+			}
+		case 5:
+			if m.List, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "List"); err != nil {
+				return err
+			}
+		case 6:
+			if wireType == 5 {
+				var v uint32
+				if (iNdEx + 4) > l {
+					return io.ErrUnexpectedEOF
+				}
+				v = uint32(binary.LittleEndian.Uint32(dAtA[iNdEx:]))
+				iNdEx += 4
+				m.Keys = append(m.Keys, v)
+			} else if wireType == 2 {
+				var postIndex int
+				if iNdEx, postIndex, err = decode.Delimited(dAtA, iNdEx); err != nil {
+					return err
+				}
+				var elementCount int
+				elementCount = (postIndex - iNdEx) / 4
+				if elementCount != 0 && len(m.Keys) == 0 {
+					m.Keys = make([]uint32, 0, elementCount)
+				}
+				for iNdEx < postIndex {
+					var v uint32
+					if (iNdEx + 4) > l {
+						return io.ErrUnexpectedEOF
+					}
+					v = uint32(binary.LittleEndian.Uint32(dAtA[iNdEx:]))
+					iNdEx += 4
+					m.Keys = append(m.Keys, v)
+				}
+			} else {
+				return decode.WrongType(wireType, "Keys")
+			}
+		case 7:
+			var v int
+			var varint uint64
+			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Replaced"); err != nil {
+				return err
+			}
+			v = int(varint)
+			m.Replaced = bool(v != 0)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1001,6 +1277,22 @@ func (m *InstallList) UnmarshalVT(dAtA []byte) (err error) {
 				return err
 			}
 			m.Pages = append(m.Pages, string(dAtA[iNdEx:postIndex]))
+			iNdEx = postIndex
+		case 5:
+			if m.ExpectedRevision, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "ExpectedRevision"); err != nil {
+				return err
+			}
+		case 6:
+			var postIndex int
+			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Write"); err != nil {
+				return err
+			}
+			if m.Write == nil {
+				m.Write = &ListWrite{}
+			}
+			if err := m.Write.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
 			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
@@ -1394,6 +1686,116 @@ func (m *EditList) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 				return err
 			}
 			iNdEx = postIndex
+		case 4:
+			var postIndex int
+			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Expected"); err != nil {
+				return err
+			}
+			m.Expected = append(m.Expected, &ListEdit{})
+			if err := m.Expected[len(m.Expected)-1].UnmarshalVTUnsafe(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
+		case 5:
+			var postIndex int
+			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Write"); err != nil {
+				return err
+			}
+			if m.Write == nil {
+				m.Write = &ListWrite{}
+			}
+			if err := m.Write.UnmarshalVTUnsafe(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
+		default:
+			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
+				return err
+			}
+		}
+	}
+
+	if iNdEx > l {
+		return io.ErrUnexpectedEOF
+	}
+	return nil
+}
+func (m *ListWrite) UnmarshalVTUnsafe(dAtA []byte) (err error) {
+	l := len(dAtA)
+	iNdEx := 0
+	for iNdEx < l {
+		preIndex := iNdEx
+		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "ListWrite")
+		if err != nil {
+			return err
+		}
+		iNdEx = next
+		switch fieldNum {
+		case 1:
+			if m.Author, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Author"); err != nil {
+				return err
+			}
+		case 2:
+			if m.AuthorName, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "AuthorName"); err != nil {
+				return err
+			}
+		case 3:
+			if wireType != 5 {
+				return decode.WrongType(wireType, "Request")
+			}
+			m.Request = 0
+			if (iNdEx + 4) > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.Request = uint32(binary.LittleEndian.Uint32(dAtA[iNdEx:]))
+			iNdEx += 4
+		case 4:
+			if m.Time, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Time"); err != nil {
+				return err
+			}
+		case 5:
+			if m.List, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "List"); err != nil {
+				return err
+			}
+		case 6:
+			if wireType == 5 {
+				var v uint32
+				if (iNdEx + 4) > l {
+					return io.ErrUnexpectedEOF
+				}
+				v = uint32(binary.LittleEndian.Uint32(dAtA[iNdEx:]))
+				iNdEx += 4
+				m.Keys = append(m.Keys, v)
+			} else if wireType == 2 {
+				var postIndex int
+				if iNdEx, postIndex, err = decode.Delimited(dAtA, iNdEx); err != nil {
+					return err
+				}
+				var elementCount int
+				elementCount = (postIndex - iNdEx) / 4
+				if elementCount != 0 && len(m.Keys) == 0 {
+					m.Keys = make([]uint32, 0, elementCount)
+				}
+				for iNdEx < postIndex {
+					var v uint32
+					if (iNdEx + 4) > l {
+						return io.ErrUnexpectedEOF
+					}
+					v = uint32(binary.LittleEndian.Uint32(dAtA[iNdEx:]))
+					iNdEx += 4
+					m.Keys = append(m.Keys, v)
+				}
+			} else {
+				return decode.WrongType(wireType, "Keys")
+			}
+		case 7:
+			var v int
+			var varint uint64
+			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Replaced"); err != nil {
+				return err
+			}
+			v = int(varint)
+			m.Replaced = bool(v != 0)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -1453,6 +1855,22 @@ func (m *InstallList) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
 			}
 			m.Pages = append(m.Pages, stringValue)
+			iNdEx = postIndex
+		case 5:
+			if m.ExpectedRevision, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "ExpectedRevision"); err != nil {
+				return err
+			}
+		case 6:
+			var postIndex int
+			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Write"); err != nil {
+				return err
+			}
+			if m.Write == nil {
+				m.Write = &ListWrite{}
+			}
+			if err := m.Write.UnmarshalVTUnsafe(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
 			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
