@@ -31,7 +31,13 @@ test.beforeAll(async ({ secured: { client } }) => {
 
 test.afterAll(({ secured: { client } }) => client.call('app.v1.AppService/DeleteApp', { app }));
 
-test('an analyst pins an item, hides it, and previews a variant without traffic', async ({ page, secured, signIn }) => {
+test('an analyst pins an item, hides it, and previews a variant without traffic', async ({
+  page,
+  secured,
+  signIn,
+  expectedFailures,
+}) => {
+  expectedFailures.push(/400 .*EditList/);
   const item = url('entity', { app, entity: 'item', key: markup });
   const dialog = page.getByRole('dialog');
   const list = panel(page, 'Recommended');
@@ -73,6 +79,14 @@ test('an analyst pins an item, hides it, and previews a variant without traffic'
     await page.goto(url('entity', { app, entity: 'item', key }));
     await expect(panel(page, 'Last row of catalog')).toContainText(text);
   }
+
+  await page.getByRole('button', { name: 'Pin in home…' }).click();
+  await dialog.getByRole('button', { name: 'Pin' }).click();
+  await expect(dialog).toContainText('no data for the item “rug”');
+  await dialog.getByLabel('Pin anyway').check();
+  await expectPresentable(page, 'item-unknown');
+  await dialog.getByRole('button', { name: 'Pin' }).click();
+  await expect(page.getByText('pinned to position 1 of home')).toBeVisible();
 
   const changes = { added: 1, changed: 2, features: [{ name: 'stock', count: 2 }] };
   for (const report of [

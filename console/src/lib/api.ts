@@ -5,6 +5,7 @@ const transientCodes = ['disconnected', 'unavailable', 'deadline_exceeded', 'res
 
 interface Details {
   reason?: string;
+  metadata?: Record<string, string>;
   fieldViolations?: { field: string; description: string }[];
 }
 

@@ -10,18 +10,20 @@
   import { may } from '../../lib/roles';
   import { link, param } from '../../lib/router';
   import ChangeList from './ChangeList.svelte';
-  import { getLists, type ListChange } from './lists';
+  import { following, getLists, type ListChange } from './lists';
 
   const { app, spec }: { app: string; spec: Spec } = $props();
   const names = $derived(listNames(spec));
   const [keyPrefix, pageToken] = $derived([param('key'), param('page')]);
-  const page = new Resource((signal) => getLists({ app, keyPrefix, pageToken }, signal), { every: 10 });
+  const page = new Resource((signal) => getLists({ app, keyPrefix, pageToken }, signal), following);
   const editable = $derived(may('analyst', `app/${app}`));
   let change = $state.raw<ListChange>();
 
   function add(event: SubmitEvent & { currentTarget: HTMLFormElement }) {
     event.preventDefault();
-    change = Object.fromEntries(new FormData(event.currentTarget, event.submitter)) as unknown as ListChange;
+    const typed = Object.fromEntries(new FormData(event.currentTarget, event.submitter)) as unknown as ListChange;
+    const seen = page.value?.entries?.find(({ name, key }) => name === typed.name && key === typed.key);
+    change = { ...typed, seen: seen ?? null };
   }
 </script>
 
@@ -72,7 +74,7 @@
                 <button
                   class="small"
                   aria-label="Unlist {name} {key}"
-                  onclick={() => (change = { action: 'Unlist', name, key })}
+                  onclick={() => (change = { action: 'Unlist', name, key, seen: { blocked, expireTime } })}
                 >
                   Unlist…
                 </button>

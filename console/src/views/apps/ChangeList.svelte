@@ -3,7 +3,7 @@
   import Confirm from '../../components/Confirm.svelte';
   import { decidedNames, rankingsOf, type Spec } from '../../lib/apps';
   import Duration from './Duration.svelte';
-  import { changeList, type ListChange } from './lists';
+  import { changeList, Conflict, describePlace, type ListChange } from './lists';
 
   interface Props {
     app: string;
@@ -27,15 +27,27 @@
   };
   let longer = $state(false);
   let shorten = $state(false);
+  let seen = $derived(change.seen);
+  const liftsBlock = $derived(action === 'Allow' && seen?.blocked);
 
   async function act() {
-    const { kept } = await changeList(app, change, hours, shorten);
+    const { kept } = await changeList(app, { ...change, seen }, hours, shorten || liftsBlock).catch((error) => {
+      if (error instanceof Conflict) [seen, longer, shorten] = [error.present, false, false];
+      throw error;
+    });
     longer = Boolean(kept);
     if (longer) throw new Error('The key is already blocked for longer, and keeps that block.');
   }
 </script>
 
 <Confirm title="{action} {name} {key}?" verb={action} {act} {onclose}>
+  {#if seen}
+    <p class={{ warn: action !== 'Unlist' }}>
+      It is {describePlace(seen)}.
+      {#if liftsBlock}Allow lifts that block for good.{/if}
+      {#if action === 'Block' && !seen.blocked}A block takes it off the allow list for good.{/if}
+    </p>
+  {/if}
   {#if !spec || decidedNames(spec).includes(name) || !rankingsOf(spec, name).length}<p>{effects[action]}</p>{/if}
   {#if spec && rankingsOf(spec, name).length}<p>{effectsOnItems[action]}</p>{/if}
   {#if action !== 'Unlist'}

@@ -1,40 +1,69 @@
 <!-- @component The dialog that replaces a named list with the rows of a file. -->
 <script lang="ts">
   import Confirm from '../../components/Confirm.svelte';
-  import { callApps, type ListSpec } from '../../lib/apps';
+  import type { ListSpec, Spec } from '../../lib/apps';
   import { count, shorten } from '../../lib/format';
-  import { readListFile } from './list-file';
-  import { replaceList } from './lists';
+  import { countKeys, readListFile } from './list-file';
+  import { finishUpload, type ListState, upload } from './list-rows';
+  import { Conflict } from './lists';
+  import PinCheck from './PinCheck.svelte';
 
-  const { app, declared, onclose }: { app: string; declared: ListSpec; onclose: () => void } = $props();
+  interface Props {
+    app: string;
+    spec: Spec;
+    declared: ListSpec;
+    /** The list as the page showed it. */
+    opened: ListState;
+    ondone: (report: string) => void;
+    onclose: () => void;
+  }
+  const { app, spec, declared, opened, ondone, onclose }: Props = $props();
   const { name, columns } = $derived(declared);
-  let file = $state.raw<File>();
-  const rows = $derived(file && readListFile(file, declared));
+  let seen = $derived(opened);
+  let chosen = $state.raw<ReturnType<typeof read>>();
   /** A shorter list may shrink freely, as in `granary app list`. */
   const guardedRows = 10;
   let halves = $state(false);
   let shrink = $state(false);
+  /** The number of rows that a running upload has sent. */
+  let sent = $state<number>();
+  let uploaded: { token?: string; rows: number };
+  let pins = $state<PinCheck>();
 
-  function choose(chosen?: File) {
-    file = chosen;
-    halves = false;
-    shrink = false;
+  async function read(file: File) {
+    const rows = await readListFile(file, declared);
+    return { rows, keys: countKeys(rows, declared) };
+  }
+
+  function choose(file?: File) {
+    chosen = file && read(file);
+    halves = shrink = false;
+  }
+
+  const repeats = (rows: number) => (rows ? ` The file has ${count(rows, 'repeat')}; the last row of a key wins.` : '');
+
+  async function prepare(signal: AbortSignal) {
+    if (!chosen) throw new Error('Choose a file.');
+    const [{ rows, keys }, { size = 0 }] = [await chosen, seen];
+    halves = size >= guardedRows && 2 * keys < size;
+    if (halves && !shrink) {
+      throw new Error(`The list has ${count(size, 'row')}, but the file has only ${count(keys, 'key')}.`);
+    }
+    await pins?.check(rows, signal);
+    const token = await upload(app, name, rows, (rows) => (sent = rows), signal).finally(() => (sent = undefined));
+    uploaded = { token, rows: rows.length };
   }
 
   async function act() {
-    if (!rows) throw new Error('Choose a file.');
-    const read = await rows;
-    if (!shrink) {
-      const { size = 0 } = await callApps<{ size?: number }>('GetListRows', { app, list: name, pageSize: 1 });
-      const keys = new Set(read.map(({ key }) => key)).size;
-      halves = size >= guardedRows && 2 * keys < size;
-      if (halves) throw new Error(`The list has ${count(size, 'row')}, but the file has only ${count(keys, 'key')}.`);
-    }
-    await replaceList(app, name, read);
+    const size = await finishUpload(app, name, seen, uploaded.token).catch((error) => {
+      if (error instanceof Conflict) [seen, shrink] = [error.present, false];
+      throw error;
+    });
+    ondone(`Stored ${count(size, 'row')}.${repeats(uploaded.rows - size)}`);
   }
 </script>
 
-<Confirm title="Replace all rows of {name}?" verb="Replace" {act} {onclose}>
+<Confirm title="Replace all rows of {name}?" verb="Replace" {prepare} {act} {onclose}>
   <p>
     {#if columns}
       Choose a CSV file with the header <code>key,{columns.map((c) => c.name).join(',')}</code>.
@@ -44,8 +73,17 @@
     For other formats, run <code>granary app list {app} {name} --from FILE</code>.
   </p>
   <input type="file" aria-label="File" onchange={(event) => choose(event.currentTarget.files?.[0])} />
-  {#await rows then read}
-    {#if read}<p role="status">{count(read.length, 'row')}, starting with <bdi>{shorten(read[0].key, 80)}</bdi></p>{/if}
+  {#await chosen then file}
+    {#if file}
+      {const { rows, keys } = $derived(file)}
+      <p role="status">
+        {count(keys, 'row')}, starting with <bdi>{shorten(rows[0].key, 80)}</bdi>.{repeats(rows.length - keys)}
+      </p>
+      <PinCheck {app} {spec} list={name} bind:this={pins} />
+      {#if sent !== undefined}
+        <label>Uploading <progress class="grow" value={sent} max={rows.length}></progress></label>
+      {/if}
+    {/if}
   {:catch error}
     <p class="warn" role="status">{error.message}</p>
   {/await}

@@ -1,7 +1,13 @@
 // Reads the rows of a named list from a file. It guesses nothing: `granary app list --from` has the options for that.
 import Papa from 'papaparse';
 import type { ListSpec } from '../../lib/apps';
+import { integer } from '../../lib/format';
 import type { ListRow } from './lists';
+
+export interface FileRow extends ListRow {
+  /** The line on which it starts, counted from 1. */
+  line: number;
+}
 
 /** Lines that the CLI interprets or refuses (dataset/key_line.go). As keys, they would match no event. */
 const otherFormats = [
@@ -16,7 +22,7 @@ const otherFormats = [
 /** The name of a column with a mask or an end, without which a range would cover only its first address. */
 const restOfRange = /mask|prefix|cidr|bits|(?:\b|_)(?:len|length|to|end)(?:\b|_)/i;
 
-export async function readListFile(file: Blob, { columns, cidr }: ListSpec): Promise<ListRow[]> {
+export async function readListFile(file: Blob, { columns, cidr }: ListSpec): Promise<FileRow[]> {
   const text = await file.text();
   if (text.includes('\ufffd') || text.includes('\0')) throw new Error('The file is not text in UTF-8.');
   const rows = columns
@@ -30,29 +36,61 @@ export async function readListFile(file: Blob, { columns, cidr }: ListSpec): Pro
   return rows;
 }
 
-function readKeys(text: string): ListRow[] {
+/** Names the row with an index, as in "Row 2 (line 3)". */
+export const placeOf = (index: number, line: number) =>
+  line === index + 1 ? `Line ${integer(line)}` : `Row ${integer(index + 1)} (line ${integer(line)})`;
+
+/** Counts the rows that a list would store. The server may find more repeats among the spellings of a range. */
+export function countKeys(rows: ListRow[], { cidr, ignoreCase }: ListSpec & { ignoreCase?: boolean }) {
+  const keys = rows.map(({ key }) => (cidr || ignoreCase ? key.toLowerCase() : key).trim());
+  return new Set(cidr ? keys.map((key) => key.replace(key.includes(':') ? /\/128$/ : /\/32$/, '')) : keys).size;
+}
+
+function readKeys(text: string): FileRow[] {
   return text.split(/\r\n?|\n/).flatMap((line, i) => {
     const key = line.trim();
     if (!key || /^#($|[ #])/.test(key)) return [];
     if (otherFormats.some((format) => format.test(key))) {
       throw new Error(`Line ${i + 1} is not a plain key. For other formats, run granary app list --from.`);
     }
-    return { key, json: '{}' };
+    return { key, json: '{}', line: i + 1 };
   });
 }
 
-function readCSV(text: string, columns: string[], cidr?: boolean): ListRow[] {
-  const { data, errors } = Papa.parse<string[]>(text, { delimiter: ',', skipEmptyLines: 'greedy' });
-  if (errors.length) throw new Error(`The file is not valid CSV: ${errors[0].message}.`);
-  const header = data.shift()?.map((name) => name.trim()) ?? [];
+function readCSV(text: string, columns: string[], cidr?: boolean): FileRow[] {
+  const [first, ...records] = recordsOf(text);
   const names = ['key', ...columns];
+  const declaredAs = (title: string) =>
+    names.includes(title) ? title : (names.find((name) => name.toLowerCase() === title.toLowerCase()) ?? title);
+  const header = first?.cells.map((title) => declaredAs(title.trim())) ?? [];
   const missing = names.find((name) => header.filter((other) => other === name).length !== 1);
-  if (missing) throw new Error(`The header needs one column ${missing}, as in ${names.join(',')}.`);
+  if (missing) {
+    // With other separators, 1.250 may mean either of two numbers.
+    const cause = /[;\t]/.test(header[0]) ? 'Separate values with commas.' : 'It must be the first line.';
+    throw new Error(`The header needs one column ${missing}, as in ${names.join(',')}. ${cause}`);
+  }
   const rest = cidr && header.find((name) => !names.includes(name) && restOfRange.test(name));
-  return data.map((cells, i) => {
-    if (cells.length !== header.length) throw new Error(`Row ${i + 1} does not have ${header.length} values.`);
+  return records.map(({ cells, line }, i) => {
+    if (cells.length !== header.length) throw new Error(`${placeOf(i, line)} does not have ${header.length} values.`);
     const { key, ...values } = Object.fromEntries(names.map((name) => [name, cells[header.indexOf(name)]]));
-    if (rest && !key.includes('/')) throw new Error(`Write row ${i + 1} as in 203.0.113.0/24, or delete ${rest}.`);
-    return { key, json: JSON.stringify(values) };
+    if (rest && !key.includes('/')) {
+      throw new Error(`${placeOf(i, line)}: write the key as in 203.0.113.0/24, or delete ${rest}.`);
+    }
+    return { key, json: JSON.stringify(values), line };
   });
+}
+
+/** Returns the records of a CSV file that are not blank. */
+function recordsOf(text: string) {
+  const { data, errors } = Papa.parse<string[]>(text.replace(/\r\n?/g, '\n'), { delimiter: ',' });
+  let next = 1;
+  const records = data.map((cells) => {
+    const line = next;
+    next += cells.join().split('\n').length;
+    return { cells, line };
+  });
+  if (errors.length) {
+    throw new Error(`Line ${records[errors[0].row ?? 0].line} is not valid CSV: ${errors[0].message}.`);
+  }
+  return records.filter(({ cells }) => cells.join('').trim());
 }

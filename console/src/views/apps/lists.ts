@@ -1,4 +1,6 @@
-import { callApps, type EntitySpec } from '../../lib/apps';
+import { ApiError } from '../../lib/api';
+import { type App, callApps, type EntitySpec } from '../../lib/apps';
+import { clock } from '../../lib/format';
 import type { Paged } from '../../lib/messages';
 import { listChanges } from './list-changes.svelte';
 
@@ -19,27 +21,73 @@ export interface ListChange {
   action: 'Block' | 'Allow' | 'Unlist';
   name: string;
   key: string;
+  /** The entry that the user has seen, or null for none. The server refuses the change if the key has another. */
+  seen?: Place;
 }
 
-/** With 0 hours, the entry does not expire. `kept` counts the keys that were already blocked for longer. */
-export async function changeList(app: string, { action, name, key }: ListChange, hours: number, shorten = false) {
-  const response = await callApps<{ kept?: number }>('ChangeLists', {
-    app,
-    name,
-    keys: [key],
-    action: `LIST_ACTION_${action.toUpperCase()}`,
-    duration: hours ? `${hours * 3600}s` : undefined,
-    shorten: shorten || undefined,
-  });
-  listChanges.count++;
-  return response;
+/** A key's entry on the block or allow list, or null. */
+export type Place = Pick<Entry, 'blocked' | 'expireTime'> | null;
+
+/** How screens follow the changes that other people make to lists. */
+export const following = { every: 3, pausePerLoad: 5 };
+
+export const describePlace = (place: Place) =>
+  place
+    ? `${place.blocked ? 'blocked' : 'allowed'}${place.expireTime ? ` until ${clock(place.expireTime)}` : ''}`
+    : 'not listed';
+
+/** Returns what the server says about a list that is not as the user has seen it, if that is the error. */
+export const conflictOf = (error: unknown) =>
+  error instanceof ApiError && error.details.reason === 'LIST_CHANGED' ? (error.details.metadata ?? {}) : undefined;
+
+/** Reports a write that was refused. It has the present state, which the next attempt can name as seen. */
+export class Conflict<State> extends Error {
+  constructor(
+    readonly present: State,
+    description: string,
+    { author_name: author, change_time: time }: Record<string, string>,
+  ) {
+    const change = time ? ` The last change was${author ? ` by ${author}` : ''} at ${clock(time)}.` : '';
+    super(`${description}.${change} Your change was not made. Check it, and confirm again if it still applies.`);
+  }
+}
+
+/**
+ * With 0 hours, the entry does not expire. `kept` counts the keys that were already blocked for longer.
+ * Throws a `Conflict<Place>` if the key is not as it was seen.
+ */
+export async function changeList(app: string, { action, name, key, seen }: ListChange, hours: number, shorten = false) {
+  try {
+    return await callApps<{ kept?: number }>('ChangeLists', {
+      app,
+      name,
+      keys: [key],
+      action: `LIST_ACTION_${action.toUpperCase()}`,
+      duration: hours ? `${hours * 3600}s` : undefined,
+      shorten: shorten || undefined,
+      seen: seen === undefined ? undefined : { listed: !!seen, blocked: seen?.blocked, expireTime: seen?.expireTime },
+    });
+  } catch (error) {
+    const conflict = conflictOf(error);
+    if (!conflict) throw error;
+    const { entry, expire_time: expireTime } = conflict;
+    const place = entry === 'unlisted' ? null : { blocked: entry === 'blocked', expireTime };
+    throw new Conflict(place, `The ${name} ${key} is now ${describePlace(place)}`, conflict);
+  } finally {
+    listChanges.count++;
+  }
 }
 
 export const getLists = (message: object, signal: AbortSignal) =>
   callApps<Paged & { entries?: Entry[] }>('GetLists', message, signal);
 
-export const getListRows = (message: object, signal: AbortSignal) =>
-  callApps<Paged & { rows?: ListRow[]; size?: number }>('GetListRows', message, signal);
+export async function getPlace(app: string, name: string, key: string, signal: AbortSignal): Promise<Place> {
+  const { entries } = await getLists({ app, name, keyPrefix: key, pageSize: 1 }, signal);
+  return entries?.find((entry) => entry.key === key) ?? null;
+}
+
+export const getListRows = (message: object, signal?: AbortSignal) =>
+  callApps<Paged & { rows?: ListRow[]; size?: number; revision?: string }>('GetListRows', message, signal);
 
 /** Describes the entries of ranges and roles that match a key, as in "blocked by ip/10.0.0.0/8". */
 export async function indirectEntries(app: string, entity: EntitySpec, key: string, signal: AbortSignal) {
@@ -55,15 +103,6 @@ export async function indirectEntries(app: string, entity: EntitySpec, key: stri
   return entries;
 }
 
-/** The gateway limits the objects in a JSON request. */
-const rowsPerRequest = 1000;
-
-/** Replaces all rows atomically. */
-export async function replaceList(app: string, list: string, rows: ListRow[]) {
-  let uploadToken: string | undefined;
-  for (let start = 0; start < rows.length; start += rowsPerRequest) {
-    const end = start + rowsPerRequest;
-    const message = { app, list, rows: rows.slice(start, end), more: end < rows.length, uploadToken };
-    uploadToken = (await callApps<{ uploadToken?: string }>('ReplaceList', message)).uploadToken;
-  }
-}
+/** Returns the lists whose rows an app's pending version waits for. */
+export const awaitedLists = ({ backfill }: App) =>
+  (backfill as { awaitedLists?: string[] } | undefined)?.awaitedLists ?? [];

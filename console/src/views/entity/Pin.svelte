@@ -1,44 +1,36 @@
 <!-- @component Shows and changes an item's row in a list of pinned positions. -->
 <script lang="ts">
-  import Confirm from '../../components/Confirm.svelte';
   import Problem from '../../components/Problem.svelte';
-  import { callApps } from '../../lib/apps';
+  import type { Spec } from '../../lib/apps';
   import { Resource } from '../../lib/resource.svelte';
   import { may } from '../../lib/roles';
-  import { getListRows } from '../apps/lists';
+  import ChangeRow from '../apps/ChangeRow.svelte';
+  import type { RowChange } from '../apps/list-rows';
+  import { following, getListRows } from '../apps/lists';
   import type { Key } from './features';
 
-  const { of, list, rankings }: { of: Key; list: string; rankings: string } = $props();
+  const { of, spec, list, rankings }: { of: Key; spec: Spec; list: string; rankings: string } = $props();
   const { app, key } = $derived(of);
-  const row = new Resource(async (signal): Promise<{ position?: number } | null> => {
-    const { rows } = await getListRows({ app, list, find: key }, signal);
-    return rows ? JSON.parse(rows[0].json) : null;
-  });
-  let verb = $state<'Pin' | 'Unpin'>();
-  let position = $state(1);
-
-  async function act() {
-    if (verb === 'Unpin') return callApps('EditList', { app, list, remove: [key] });
-    if (!Number.isInteger(position) || position < 1) throw new Error('The position must be a whole number from 1.');
-    return callApps('EditList', { app, list, add: [{ key, json: JSON.stringify({ ...row.value, position }) }] });
-  }
+  const declared = $derived(spec.lists?.find(({ name }) => name === list));
+  const found = new Resource((signal) => getListRows({ app, list, find: key }, signal), following);
+  const seen = $derived(found.value?.rows?.[0]);
+  let change = $state.raw<RowChange>();
 </script>
 
-{#if row.value}<span class="badge good">pinned to position {row.value.position ?? '–'} of {rankings}</span>{/if}
-{#if row.value !== undefined && may('analyst', `app/${app}`)}
-  <button class="small" onclick={() => ((position = row.value?.position ?? 1), (verb = 'Pin'))}>
+{#if seen}<span class="badge good">pinned to position {JSON.parse(seen.json).position ?? '–'} of {rankings}</span>{/if}
+{#if found.value && may('analyst', `app/${app}`)}
+  <button class="small" onclick={() => (change = { verb: 'Pin', key, seen, typed: seen ? [] : [['position', '1']] })}>
     Pin in {rankings}…
   </button>
-  {#if row.value}<button class="small" onclick={() => (verb = 'Unpin')}>Unpin…</button>{/if}
+  {#if seen}<button class="small" onclick={() => (change = { verb: 'Unpin', key, seen })}>Unpin…</button>{/if}
 {/if}
-<Problem error={row.error} retry={row.reload} />
-{#if verb}
-  <Confirm title="{verb} {key}?" {verb} {act} onclose={() => ((verb = undefined), row.reload())}>
-    {#if verb === 'Pin'}
+<Problem error={found.error} retry={found.reload} />
+{#if change && declared}
+  <ChangeRow {app} {spec} {declared} {change} onclose={() => ((change = undefined), found.reload())}>
+    {#if change.verb === 'Pin'}
       <p>It takes this position in every list of {rankings} whose filters it passes.</p>
-      <label>Position <input type="number" min="1" bind:value={position} /></label>
     {:else}
       <p>Its score decides its position again.</p>
     {/if}
-  </Confirm>
+  </ChangeRow>
 {/if}

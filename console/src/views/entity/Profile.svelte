@@ -12,7 +12,7 @@
   import { may } from '../../lib/roles';
   import { param } from '../../lib/router';
   import ChangeList from '../apps/ChangeList.svelte';
-  import { getLists, indirectEntries, type ListChange } from '../apps/lists';
+  import { following, getPlace, indirectEntries, type ListChange } from '../apps/lists';
   import { featureText } from '../review/units';
   import Events from './Events.svelte';
   import { describe, type Key, readFeatures } from './features';
@@ -38,13 +38,14 @@
     const all = new Set(stored.map(({ type, json }) => currencyOfEvent(spec, type, json)).filter(Boolean));
     return all.size === 1 ? [...all][0] : '';
   });
-  const listed = new Resource(async (signal) => {
-    if (!listable) return undefined;
-    const { entries } = await getLists({ app: of.app, name: of.entity, keyPrefix: of.key, pageSize: 1 }, signal);
-    return entries?.find((entry) => entry.key === of.key) ?? null;
-  });
-  const covered = new Resource((signal) => indirectEntries(of.app, entity, of.key, signal));
-  let action = $state<ListChange['action']>();
+  const listed = new Resource(
+    async (signal) => (listable ? getPlace(of.app, of.entity, of.key, signal) : undefined),
+    following,
+  );
+  const covered = new Resource((signal) => indirectEntries(of.app, entity, of.key, signal), following);
+  let change = $state.raw<ListChange>();
+  const offer = (action: ListChange['action']) =>
+    (change = { action, name: of.entity, key: of.key, seen: listed.value });
 </script>
 
 <div class="row">
@@ -57,11 +58,11 @@
     </span>
     {#each covered.value ?? [] as text (text)}<span class="warn wrap">{text}</span>{/each}
     {#if may('analyst', `app/${of.app}`)}
-      <button class="small" onclick={() => (action = entry?.blocked ? 'Unlist' : 'Block')}>
+      <button class="small" onclick={() => offer(entry?.blocked ? 'Unlist' : 'Block')}>
         {entry?.blocked ? 'Unlist' : 'Block'}…
       </button>
       {#if decided}
-        <button class="small" onclick={() => (action = entry && !entry.blocked ? 'Unlist' : 'Allow')}>
+        <button class="small" onclick={() => offer(entry && !entry.blocked ? 'Unlist' : 'Allow')}>
           {entry && !entry.blocked ? 'Unlist' : 'Allow'}…
         </button>
       {/if}
@@ -69,19 +70,14 @@
   {/if}
   {#each new Set(rankings.flatMap((r) => r.pin ?? [])) as pin (pin)}
     {const names = $derived(rankings.filter((r) => r.pin === pin).map((r) => r.name))}
-    <Pin {of} list={pin.replace('lists.', '')} rankings={names.join(', ')} />
+    <Pin {of} {spec} list={pin.replace('lists.', '')} rankings={names.join(', ')} />
   {/each}
   <GrainLink name={grain} text="Raw grain" />
 </div>
 <Problem error={listed.error} retry={listed.reload} />
 <Problem error={covered.error} retry={covered.reload} />
-{#if action}
-  <ChangeList
-    app={of.app}
-    {spec}
-    change={{ action, name: of.entity, key: of.key }}
-    onclose={() => ((action = undefined), listed.reload(), covered.reload())}
-  />
+{#if change}
+  <ChangeList app={of.app} {spec} {change} onclose={() => ((change = undefined), listed.reload(), covered.reload())} />
 {/if}
 
 {#each features.filter((f) => f.delisting) as { event } (event)}<LastRow {of} {spec} {event} {features} />{/each}

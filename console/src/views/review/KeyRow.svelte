@@ -8,7 +8,7 @@
   import { link } from '../../lib/router';
   import ChangeList from '../apps/ChangeList.svelte';
   import { listChanges } from '../apps/list-changes.svelte';
-  import { getLists, indirectEntries, type ListChange } from '../apps/lists';
+  import { following, getPlace, indirectEntries, type ListChange } from '../apps/lists';
 
   const props: { app: string; entity: EntitySpec; role: string; key: string } = $props();
   // Derived values keep their identity when the case is polled, so the lists are not read again.
@@ -17,13 +17,13 @@
   const listed = new Resource(
     async (signal) => {
       void listChanges.count;
-      const [{ entries }, indirect] = await Promise.all([
-        getLists({ app, name, keyPrefix: key, pageSize: 1 }, signal),
+      const [entry, indirect] = await Promise.all([
+        getPlace(app, name, key, signal),
         indirectEntries(app, entity, key, signal),
       ]);
-      return { entry: entries?.find((entry) => entry.key === key), indirect };
+      return { entry, indirect };
     },
-    { keep: true },
+    { ...following, keep: true },
   );
   const entry = $derived(listed.value?.entry);
   const action = $derived(entry?.blocked ? 'Unlist' : 'Block');
@@ -43,7 +43,11 @@
   {/if}
   {#each listed.value?.indirect ?? [] as text (text)}<span class="warn wrap">{text}</span>{/each}
   {#if listed.value && may('analyst', `app/${app}`)}
-    <button class="small" aria-label="{action} {role} {key}" onclick={() => (change = { action, name, key })}>
+    <button
+      class="small"
+      aria-label="{action} {role} {key}"
+      onclick={() => (change = { action, name, key, seen: entry })}
+    >
       {action}…
     </button>
   {/if}
