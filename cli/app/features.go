@@ -130,7 +130,7 @@ func previewCommand(a *cli.App, t *cli.Target) *cobra.Command {
 rank; - is standard input. The event is not stored and does not count.
 
 JSON output: version, features, approximate, incomplete, cut, and for a decided event the other members of a decision,
-as in "granary app send". A ranked event has those of "granary app rank", and missing (key, reasons, score).`,
+as in "granary app send". A ranked event has those of "granary app rank", and missing (key, reasons, score, causes).`,
 		Example: `  granary app preview payments payment '{"card":"c1","merchant":"games","cents":9900}'
   granary app preview store home '{"visitor":"ada"}' --why lamp`,
 		Args:              cli.ExactArgs(3, "an app, a type of event and one JSON object"),

@@ -84,14 +84,18 @@ func printPreviewedRanking(a *cli.App, r *appv1.PreviewEventResponse) error {
 		return err
 	}
 	rows := [][]string{{"MISSING", ">SCORE", "REASON"}}
+	causes := [][]string{{"MISSING", "CLAUSE", "CAUSE"}}
 	for _, m := range r.Missing {
 		score := "-"
 		if m.Score != nil {
 			score = fmt.Sprintf("%.6g", *m.Score)
 		}
 		rows = append(rows, []string{m.Key, score, strings.Join(m.Reasons, ", ")})
+		for _, c := range m.Causes {
+			causes = append(causes, []string{m.Key, c.Clause, c.Detail})
+		}
 	}
-	err = printTables(a, rows)
+	err = printTables(a, rows, causes)
 	if err != nil || len(r.Features) == 0 {
 		return err
 	}

@@ -205,3 +205,30 @@ test("search leads to the case of a built-in account's payment", async ({ page, 
   await page.goto(url('search', { q: 'sought-6' }));
   await expect(panel(page, 'Matches')).toContainText('There is no app that you may read');
 });
+
+test('a sold-out item, a dear one, one of another category and an unknown key get their own answers', async ({
+  page,
+  secured,
+  signIn,
+}) => {
+  await apply(secured.client, await readFile('../examples/apps/store/app.yaml', 'utf8'));
+  await send(secured.client, 'store', 'catalog', [
+    { item: 'stove', category: 'camping', price: 60, stock: 0 },
+    { item: 'kayak', category: 'camping', price: 900, stock: 2 },
+    { item: 'pan', category: 'kitchen', price: 40, stock: 2 },
+    { item: 'lantern', category: 'camping', price: 25, stock: 30 },
+  ]);
+  await signIn('read:app/store');
+  await page.goto(url('recommendations', { app: 'store', 'field.category': 'camping', 'field.max_price': '100' }));
+  const why = panel(page, 'Why is an item missing?');
+  for (const [item, answer] of Object.entries({
+    stove: /item.stock 0 <= 0/,
+    kayak: /item.price 900 > 100 \(max_price\)/,
+    kajak: /is not in the list.\s*There is no such item: no event names this key.\s*$/,
+    pan: /item.category "kitchen" != "camping".*No source offers it: item.category "kitchen" does not match/s,
+  })) {
+    await why.getByLabel('Item').fill(item);
+    await expect(why).toContainText(answer);
+  }
+  await screenshot(page, 'why-missing');
+});

@@ -60,9 +60,10 @@ test("an analyst sees a visitor's list and why items are missing, and records no
   const why = panel(page, 'Why is an item missing?');
   for (const [item, answer] of Object.entries({
     [markup]: `${markup} is in the list, at position 1.`,
-    tent: 'It is excluded by visitor.seen.',
-    lamp: 'It does not meet the condition item.stock > 0.',
-    'mat-xl': 'Other items have reached the limit of 1 per item.parent.',
+    tent: 'It is excluded: "tent" is in visitor.seen.',
+    lamp: 'It fails a condition: item.stock 0 <= 0.',
+    lmap: 'There is no such item',
+    'mat-xl': 'item.parent "mat" has reached its limit of 1.',
     kettle: 'No source offers it',
   })) {
     await why.getByLabel('Item').fill(item);

@@ -22,12 +22,24 @@ func returnedRanking(r *appv1.Ranking) Object {
 func previewedRanking(res *appv1.PreviewEventResponse) Object {
 	missing := make([]Object, len(res.Missing))
 	for i, m := range res.Missing {
-		missing[i] = Object{}.With("key", m.Key).With("reasons", m.Reasons)
-		if m.Score != nil {
-			missing[i] = missing[i].With("score", *m.Score)
-		}
+		missing[i] = missingItem(m)
 	}
 	return returnedRanking(res.Ranking).With("missing", missing).WithRow(res.Features, res.Row)
+}
+
+func missingItem(m *appv1.MissingItem) Object {
+	o := Object{}.With("key", m.Key).With("reasons", m.Reasons)
+	if m.Score != nil {
+		o = o.With("score", *m.Score)
+	}
+	if len(m.Causes) == 0 {
+		return o
+	}
+	causes := make([]Object, len(m.Causes))
+	for i, c := range m.Causes {
+		causes[i] = Object{}.With("reason", c.Reason).With("clause", c.Clause).With("detail", c.Detail)
+	}
+	return o.With("causes", causes)
 }
 
 func explainedRanking(r *appv1.Ranking, labels []*appv1.GivenLabel) Object {

@@ -129,7 +129,9 @@ func (r *rankStore) markDeleted(copies map[string]*ranking.Copy, unknown []strin
 			if deleted == nil {
 				delete(copies, items[key])
 			} else {
-				copies[items[key]].Deleted = slices.Contains(deleted.Keys, key)
+				c := copies[items[key]]
+				c.Deleted = slices.Contains(deleted.Keys, key)
+				c.Unknown = !c.Deleted
 			}
 		}
 	}

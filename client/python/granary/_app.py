@@ -208,6 +208,8 @@ class Ranking:
     """Members of the request that had no effect."""
     missing: dict[str, list[str]] = field(default_factory=dict)
     """In a preview, the reasons for each key of `why` that the list lacks."""
+    causes: dict[str, list[str]] = field(default_factory=dict)
+    """For the same keys, the values that remove the item, such as "item.price 900 > 100"."""
 
 
 @dataclass(frozen=True)
@@ -617,6 +619,7 @@ def _ranking(fields: Mapping[str, Any]) -> Ranking:
         next_page_token=fields.get("nextPageToken"),
         ignored=fields.get("ignored", []),
         missing={item["key"]: item["reasons"] for item in fields.get("missing", [])},
+        causes={item["key"]: [c["detail"] for c in item.get("causes", [])] for item in fields.get("missing", [])},
     )
 
 

@@ -75,7 +75,8 @@ class Writes(TestCase):
         self.failure(TypeError, app.rank, "home", {}, items="78")
 
     def test_preview_the_next_page(self):
-        missing = [{"key": "a&b", "reasons": ["where"]}]
+        causes = [{"reason": "where", "clause": "item.stock > 0", "detail": "item.stock 0 <= 0"}]
+        missing = [{"key": "a&b", "reasons": ["where"], "causes": causes}]
         node = self.node({**LIST, "nextPageToken": "t"}, {**LIST, "offset": 1, "missing": missing}, {"version": 1})
         app = self.client(node).app("a")
         token = app.rank("home", {}).next_page_token
@@ -83,6 +84,7 @@ class Writes(TestCase):
         self.assertEqual(node.calls[1].path, "/apps/a/preview/home?why=a%26b&why=7&variant=new")
         self.assertEqual(node.calls[1].body, {"pageToken": "t"})
         self.assertEqual((page.offset, page.next_page_token, page.missing), (1, None, {"a&b": ["where"]}))
+        self.assertEqual(page.causes, {"a&b": ["item.stock 0 <= 0"]})
         self.failure(granary.FailedPrecondition, app.preview_rank, "view", {})
 
     def test_publish_retries_only_temporary_failures_and_reports_the_others(self):

@@ -91,7 +91,13 @@ export interface Ranking {
   /** Members of the request that had no effect, if any. */
   ignored?: string[];
   /** In a preview, the items of `why` that the list lacks. */
-  missing?: { key: string; reasons: string[]; score?: number }[];
+  missing?: {
+    key: string;
+    reasons: string[];
+    score?: number;
+    /** The parts of the file that remove it, with values such as "item.price 900 > 100". */
+    causes?: { reason: string; clause: string; detail: string }[];
+  }[];
 }
 
 export interface RankOptions extends WriteOptions {

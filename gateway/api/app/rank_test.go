@@ -97,9 +97,11 @@ func TestPreviewOfAListRecordsNothing(t *testing.T) {
 	const request, features = `{"id":"1","user":"u","items":["a","b","c"],"page":2}`, `"features":{"user.lists":0}`
 	_, err := c.DeleteEntity(t.Context(), &appv1.DeleteEntityRequest{App: "shop", Entity: "item", Key: "a"})
 	equal(t, err, nil)
-	w.expect("POST /preview/home?why=a&why=b&why=c", request, 200,
+	w.expect("POST /preview/home?why=a&why=b&why=c&why=d", request, 200,
 		`{"id":"1","variant":"most","items":[{"key":"b","score":2,"source":"request"}],"version":1,"ignored":["page"],`+
-			`"missing":[{"key":"a","reasons":["deleted"]},{"key":"c","reasons":["where"]}],`+features+"}")
+			`"missing":[{"key":"a","reasons":["deleted"]},{"key":"c","reasons":["where"],"causes":[`+
+			`{"reason":"where","clause":"item.stock \u003e 0","detail":"item.stock 0 \u003c= 0"}]},`+
+			`{"key":"d","reasons":["no_such_item","no_source","where"]}],`+features+"}")
 	w.expect("POST /preview/home", `{"user":"u"}`, 200, "{"+features+`,"version":1}`)
 	w.expect("GET /events/home/1", "", 404, "UNKNOWN_DECISION")
 

@@ -45,6 +45,7 @@ type Ranker struct {
 	// Filters are the fields of a request that select or order its items. A page token holds only for their values.
 	Filters []int
 
+	variables  []rule.Variable
 	allocation *appv1.Allocation
 	// shared and own are the columns that are journaled once, and for each item.
 	shared, own []int
@@ -91,6 +92,7 @@ func (v *Version) compileRanker(e *Event, variables []rule.Variable) (fault *rul
 		Item: e.Target(declared.Each)}
 	r.ImpressionsColumn = spec.Index(e.Columns, r.Each+"."+spec.Impressions(r.Name))
 	variables = slices.Concat(variables, spec.RankVariables(v.Spec, e.Name))
+	r.variables = variables
 	for _, variant := range r.Variants {
 		score, fault := e.compile(variant.Score, variables)
 		if fault != nil {
@@ -118,6 +120,17 @@ func (v *Version) compileRanker(e *Event, variables []rule.Variable) (fault *rul
 	r.chooseJournaled()
 	r.Request.Ranker = r
 	return fault
+}
+
+// Explainer returns a new explainer for the conditions of the ranking.
+func (r *Ranker) Explainer() *rule.Explainer {
+	x := &rule.Explainer{Variables: r.variables, Definitions: map[string]string{}}
+	for _, d := range r.Version.Spec.Derived {
+		if spec.Index(r.Shown.Columns, d.Name) >= len(r.Shown.Fields) {
+			x.Definitions[d.Name] = d.Expression
+		}
+	}
+	return x
 }
 
 func (r *Ranker) itemAge() time.Duration { return time.Duration(r.StaleMicros) * time.Microsecond }

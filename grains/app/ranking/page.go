@@ -20,6 +20,8 @@ type choice struct {
 // group is the items that share a value under at_most.
 type group struct{ hash, quota uint32 }
 
+func groupHash(name, value string) uint32 { return shortHash(name + " " + value) }
+
 func (c *choice) finiteScore() *float64 {
 	if math.IsInf(c.score, 0) {
 		return nil
@@ -31,7 +33,7 @@ func (c *choice) finiteScore() *float64 {
 func (w *ranking) groups() (groups []group) {
 	for i, q := range w.AtMost {
 		for _, value := range plan.ElementsOf(w.row[w.Quotas[i]]) {
-			g := group{shortHash(q.Name + " " + plan.KeyText(value)), q.Count}
+			g := group{groupHash(q.Name, plan.KeyText(value)), q.Count}
 			if value != "" && !slices.Contains(groups, g) {
 				groups = append(groups, g)
 			}

@@ -148,7 +148,7 @@ func TestPreviewExplainsMissingItems(t *testing.T) {
 	req := s.request("1", `"limit":1,"offset":1,"cart":["1"]`)
 	for key, want := range map[string]string{"0": "earlier_page", "1": "excluded", "2": "at_most", "3": "", "4": "where",
 		"5": "at_most", "6": "score", "7": "unavailable", "59": "candidates", "other": "no_source",
-		"unknown": "no_source where", "": "no_source invalid_key"} {
+		"unknown": "no_such_item no_source where", "": "no_source invalid_key"} {
 		list, missing := req.Preview(s.store, []string{key, key})
 		var got []string
 		for _, m := range missing {

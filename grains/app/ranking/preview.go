@@ -12,6 +12,7 @@ const (
 	reasonExcluded    = "excluded"
 	reasonEarlierPage = "earlier_page"
 	reasonNoSource    = "no_source"
+	reasonNoSuchItem  = "no_such_item"
 	reasonInvalidKey  = "invalid_key"
 	reasonUnavailable = "unavailable"
 	reasonDeleted     = "deleted"
@@ -30,29 +31,46 @@ func (req *Request) Preview(store Store, keys []string) (_ *appv1.Ranking, missi
 	defer w.release()
 	list := req.Respond(w.rank(req, store).Ranking)
 	w.row[w.position] = int64(1)
+	d := &diagnosis{ranking: w, conditions: w.Explainer()}
 	for i, key := range keys {
 		if plan.ShownIndex(list, plan.ItemHash(key)) < 0 && !slices.Contains(keys[:i], key) {
-			missing = append(missing, w.explain(key))
+			missing = append(missing, d.explain(key))
 		}
 	}
 	return list, missing
 }
 
-// explain also filters an item without a source, because one that is sold out may have left its source too.
-func (w *ranking) explain(key string) *appv1.MissingItem {
-	m := &appv1.MissingItem{Key: key}
-	c, named := w.search(key)
+func (d *diagnosis) explain(key string) *appv1.MissingItem {
+	c, named := d.search(key)
+	m := d.findReasons(&c, named)
+	if c.isUnknown() && (slices.Contains(m.Reasons, reasonNoSource) || slices.Contains(m.Reasons, reasonWhere)) {
+		m.Reasons = slices.Insert(m.Reasons, 0, reasonNoSuchItem)
+	}
+	for _, reason := range m.Reasons {
+		m.Causes = append(m.Causes, d.causes(&c, reason)...)
+	}
+	return m
+}
+
+func (c *candidate) isUnknown() bool {
+	return slices.ContainsFunc(c.copies, func(c *Copy) bool { return c != nil && c.Unknown })
+}
+
+// findReasons loads a candidate if its key is valid. It also filters one without a source, because an item that is
+// sold out may have left its source too.
+func (w *ranking) findReasons(c *candidate, named bool) *appv1.MissingItem {
+	m := &appv1.MissingItem{Key: c.key}
 	switch {
 	case c.excluded:
 		m.Reasons = []string{reasonExcluded}
-	case w.isOnEarlierPage(key):
+	case w.isOnEarlierPage(c.key):
 		m.Reasons = []string{reasonEarlierPage}
 	case !named && !w.lacksExclusions:
 		m.Reasons = []string{reasonNoSource}
 	}
 	examined, reason := c.examined, reasonInvalidKey
-	if len(w.readItems([]*candidate{&c})) > 0 {
-		reason = w.filter(&c)
+	if len(w.readItems([]*candidate{c})) > 0 {
+		reason = w.filter(c)
 	}
 	if reason != "" {
 		note(&m.Reasons, reason)
@@ -60,7 +78,7 @@ func (w *ranking) explain(key string) *appv1.MissingItem {
 	if len(m.Reasons) > 0 {
 		return m
 	}
-	scored := w.choiceOf(&c)
+	scored := w.choiceOf(c)
 	m.Score = scored.finiteScore()
 	switch {
 	case c.pin > 0:

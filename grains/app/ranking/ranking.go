@@ -22,6 +22,8 @@ type Copy struct {
 	Precisions []aggregate.Precision
 	// Deleted says that the key was deleted, and has had no event since.
 	Deleted bool
+	// Unknown says that the key has had no event. Both are set only for [plan.View.OfCandidates].
+	Unknown bool
 }
 
 // Store is what a ranking reads.

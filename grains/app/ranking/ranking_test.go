@@ -31,7 +31,8 @@ func (s fakeStore) Read(v *plan.View, keys []string) func() []*Copy {
 		if key == s.down {
 			continue
 		}
-		copies[i] = &Copy{Precisions: make([]aggregate.Precision, len(v.Features))}
+		copies[i] = &Copy{Precisions: make([]aggregate.Precision, len(v.Features)),
+			Unknown: v.OfCandidates && s.values[key] == nil}
 		for _, q := range v.Features {
 			feature := slices.IndexFunc(v.Queries, func(own *pb.Query) bool { return own.Series == q.Series })
 			copies[i].Values = append(copies[i].Values, s.values[key][v.Entity.Features[feature].Name])

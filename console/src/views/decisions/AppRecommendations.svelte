@@ -15,7 +15,7 @@
   import { rankedEntity, summarize } from '../apps/ranking';
   import { readingsOf } from '../entity/features';
   import { formatValue } from '../entity/values';
-  import { explainReason, inputsOf, type Preview, requestJson, visitorOf } from './preview';
+  import { explainMissing, inputsOf, type Preview, requestJson, visitorOf } from './preview';
 
   const { app, spec }: { app: string; spec: Spec } = $props();
   const rankings = $derived(spec.rank!);
@@ -62,7 +62,12 @@
     <a href={link('entity', { app, entity, key: why })}><bdi>{why}</bdi></a>
     {index < 0 ? 'is not in the list.' : `is in the list, at position ${index + 1}.`}
   </p>
-  {#each missing?.reasons ?? [] as reason, i (i)}<p>{explainReason(reason, rank)}</p>{/each}
+  {#each missing ? explainMissing(missing, rank) : [] as { text, clause }, i (i)}
+    <div>
+      <p>{text}</p>
+      {#if clause}<p class="mono muted">{clause}</p>{/if}
+    </div>
+  {/each}
   {#if missing?.score !== undefined}<p>Its score is {decimal(missing.score)}.</p>{/if}
 {/snippet}
 

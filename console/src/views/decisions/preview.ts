@@ -5,11 +5,18 @@ import type { FeatureRow } from '../entity/features';
 import { steps } from '../entity/members';
 import { parseJson } from '../grain/schema';
 
+interface Missing {
+  key: string;
+  reasons: string[];
+  score?: number;
+  causes?: { reason: string; clause: string; detail?: string }[];
+}
+
 export interface Preview {
   features?: string[];
   row?: FeatureRow;
   ranking?: Ranking;
-  missing?: { key: string; reasons: string[]; score?: number }[];
+  missing?: Missing[];
 }
 
 /** Returns the members that a caller can set. The id matters only if it chooses the variant. */
@@ -58,15 +65,17 @@ export function requestJson(inputs: Field[], textOf: (name: string) => string) {
   return JSON.stringify(request);
 }
 
-export function explainReason(reason: string, { where, exclude = [], atMost = [], candidates }: RankSpec) {
+function explainReason(reason: string, { where, exclude = [], atMost = [], candidates }: RankSpec) {
   const quotas = atMost.map(({ name, count }) => `${count} per ${name}`);
   const sentences: Record<string, string> = {
+    no_such_item: 'There is no such item: no event names this key.',
     no_source: 'No source offers it for this request.',
     excluded: `It is excluded by ${exclude.join(' or ')}.`,
     where: `It does not meet the condition ${where}.`,
     at_most: `Other items have reached the limit of ${quotas.join(' or ')}.`,
     candidates: `Its sources do not rank it among the best ${candidates} candidates, so it was not examined.`,
     score: 'Other items took all positions.',
+    earlier_page: 'It was on an earlier page.',
     deleted: 'It was deleted.',
     delisted: 'It was delisted from the catalogue.',
     blocked: 'It is blocked.',
@@ -75,4 +84,27 @@ export function explainReason(reason: string, { where, exclude = [], atMost = []
     unavailable: 'The item, or a feature that excludes items, could not be read in time.',
   };
   return sentences[reason] ?? reason;
+}
+
+/** Returns the sentences for a missing item. One about a condition also has the term that fails. */
+export function explainMissing({ reasons, causes = [] }: Missing, rank: RankSpec): { text: string; clause?: string }[] {
+  const leads: Record<string, string> = {
+    where: 'It fails a condition',
+    excluded: 'It is excluded',
+    at_most: 'It is one too many',
+    no_source: 'No source offers it',
+  };
+  // An item that fails the condition usually leaves its sources too, so that comes last.
+  const ordered = reasons.toSorted((a, b) => Number(a === 'no_source') - Number(b === 'no_source'));
+  return ordered.flatMap((reason) => {
+    const own = causes.filter((cause) => cause.reason === reason);
+    if (!own.length) {
+      const isImplied = reasons.includes('no_such_item') && (reason === 'no_source' || reason === 'where');
+      return isImplied ? [] : [{ text: explainReason(reason, rank) }];
+    }
+    return own.map(({ clause, detail }) => ({
+      text: detail ? `${leads[reason]}: ${detail}.` : `${leads[reason]}.`,
+      clause: reason === 'where' ? clause : undefined,
+    }));
+  });
 }

@@ -437,11 +437,13 @@ type MissingItem struct {
 	// The item's key.
 	Key string `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
 	// One or more of "excluded", "earlier_page", "no_source", "invalid_key", "unavailable", "deleted", "delisted",
-	// "blocked", "pin" (it is pinned to a later page), "where", "at_most", "candidates" (its source score is too low to be
-	// examined) and "score".
+	// "no_such_item", "blocked", "pin" (it is pinned to a later page), "where", "at_most", "candidates" (its source score
+	// is too low to be examined) and "score".
 	Reasons []string `protobuf:"bytes,2,rep,name=reasons,proto3" json:"reasons,omitempty"`
 	// Its score, if it has a source and passes where.
-	Score         *float64 `protobuf:"fixed64,3,opt,name=score,proto3,oneof" json:"score,omitempty"`
+	Score *float64 `protobuf:"fixed64,3,opt,name=score,proto3,oneof" json:"score,omitempty"`
+	// What has caused the reasons, such as each term of where that is not true. A reason may have none, or several.
+	Causes        []*MissingCause `protobuf:"bytes,4,rep,name=causes,proto3" json:"causes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -497,6 +499,77 @@ func (x *MissingItem) GetScore() float64 {
 	return 0
 }
 
+func (x *MissingItem) GetCauses() []*MissingCause {
+	if x != nil {
+		return x.Causes
+	}
+	return nil
+}
+
+// MissingCause is a part of the app's file that keeps an item out of a list.
+type MissingCause struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// One of the item's reasons.
+	Reason string `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
+	// That part of the file: a term of where, or an entry of exclude, at_most or from.
+	Clause string `protobuf:"bytes,2,opt,name=clause,proto3" json:"clause,omitempty"`
+	// The values, for people to read, such as "item.price 900 > 100". The wording may change.
+	Detail        string `protobuf:"bytes,3,opt,name=detail,proto3" json:"detail,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MissingCause) Reset() {
+	*x = MissingCause{}
+	mi := &file_granary_app_v1_rank_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MissingCause) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MissingCause) ProtoMessage() {}
+
+func (x *MissingCause) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_rank_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MissingCause.ProtoReflect.Descriptor instead.
+func (*MissingCause) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_rank_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *MissingCause) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *MissingCause) GetClause() string {
+	if x != nil {
+		return x.Clause
+	}
+	return ""
+}
+
+func (x *MissingCause) GetDetail() string {
+	if x != nil {
+		return x.Detail
+	}
+	return ""
+}
+
 // Experiment compares the variants of a ranking. An edit that can change its lists starts a new one.
 type Experiment struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -522,7 +595,7 @@ type Experiment struct {
 
 func (x *Experiment) Reset() {
 	*x = Experiment{}
-	mi := &file_granary_app_v1_rank_proto_msgTypes[5]
+	mi := &file_granary_app_v1_rank_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -534,7 +607,7 @@ func (x *Experiment) String() string {
 func (*Experiment) ProtoMessage() {}
 
 func (x *Experiment) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_rank_proto_msgTypes[5]
+	mi := &file_granary_app_v1_rank_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -547,7 +620,7 @@ func (x *Experiment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Experiment.ProtoReflect.Descriptor instead.
 func (*Experiment) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_rank_proto_rawDescGZIP(), []int{5}
+	return file_granary_app_v1_rank_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Experiment) GetEvent() string {
@@ -633,7 +706,7 @@ type VariantStats struct {
 
 func (x *VariantStats) Reset() {
 	*x = VariantStats{}
-	mi := &file_granary_app_v1_rank_proto_msgTypes[6]
+	mi := &file_granary_app_v1_rank_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -645,7 +718,7 @@ func (x *VariantStats) String() string {
 func (*VariantStats) ProtoMessage() {}
 
 func (x *VariantStats) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_rank_proto_msgTypes[6]
+	mi := &file_granary_app_v1_rank_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -658,7 +731,7 @@ func (x *VariantStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariantStats.ProtoReflect.Descriptor instead.
 func (*VariantStats) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_rank_proto_rawDescGZIP(), []int{6}
+	return file_granary_app_v1_rank_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *VariantStats) GetName() string {
@@ -749,7 +822,7 @@ type VariantRate struct {
 
 func (x *VariantRate) Reset() {
 	*x = VariantRate{}
-	mi := &file_granary_app_v1_rank_proto_msgTypes[7]
+	mi := &file_granary_app_v1_rank_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -761,7 +834,7 @@ func (x *VariantRate) String() string {
 func (*VariantRate) ProtoMessage() {}
 
 func (x *VariantRate) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_rank_proto_msgTypes[7]
+	mi := &file_granary_app_v1_rank_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -774,7 +847,7 @@ func (x *VariantRate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariantRate.ProtoReflect.Descriptor instead.
 func (*VariantRate) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_rank_proto_rawDescGZIP(), []int{7}
+	return file_granary_app_v1_rank_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *VariantRate) GetLabel() string {
@@ -854,7 +927,7 @@ type VariantAmount struct {
 
 func (x *VariantAmount) Reset() {
 	*x = VariantAmount{}
-	mi := &file_granary_app_v1_rank_proto_msgTypes[8]
+	mi := &file_granary_app_v1_rank_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -866,7 +939,7 @@ func (x *VariantAmount) String() string {
 func (*VariantAmount) ProtoMessage() {}
 
 func (x *VariantAmount) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_rank_proto_msgTypes[8]
+	mi := &file_granary_app_v1_rank_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -879,7 +952,7 @@ func (x *VariantAmount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariantAmount.ProtoReflect.Descriptor instead.
 func (*VariantAmount) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_rank_proto_rawDescGZIP(), []int{8}
+	return file_granary_app_v1_rank_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *VariantAmount) GetSum() float64 {
@@ -939,7 +1012,7 @@ type Estimate struct {
 
 func (x *Estimate) Reset() {
 	*x = Estimate{}
-	mi := &file_granary_app_v1_rank_proto_msgTypes[9]
+	mi := &file_granary_app_v1_rank_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -951,7 +1024,7 @@ func (x *Estimate) String() string {
 func (*Estimate) ProtoMessage() {}
 
 func (x *Estimate) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_rank_proto_msgTypes[9]
+	mi := &file_granary_app_v1_rank_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -964,7 +1037,7 @@ func (x *Estimate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Estimate.ProtoReflect.Descriptor instead.
 func (*Estimate) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_rank_proto_rawDescGZIP(), []int{9}
+	return file_granary_app_v1_rank_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Estimate) GetValue() float64 {
@@ -1031,12 +1104,17 @@ const file_granary_app_v1_rank_proto_rawDesc = "" +
 	"\x03row\x18\x06 \x01(\v2\x1a.granary.app.v1.FeatureRowR\x03row\x12\x16\n" +
 	"\x06groups\x18\a \x03(\aR\x06groups\x12\x16\n" +
 	"\x06pinned\x18\b \x01(\bR\x06pinnedB\b\n" +
-	"\x06_score\"^\n" +
+	"\x06_score\"\x94\x01\n" +
 	"\vMissingItem\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x18\n" +
 	"\areasons\x18\x02 \x03(\tR\areasons\x12\x19\n" +
-	"\x05score\x18\x03 \x01(\x01H\x00R\x05score\x88\x01\x01B\b\n" +
-	"\x06_score\"\x8b\x02\n" +
+	"\x05score\x18\x03 \x01(\x01H\x00R\x05score\x88\x01\x01\x124\n" +
+	"\x06causes\x18\x04 \x03(\v2\x1c.granary.app.v1.MissingCauseR\x06causesB\b\n" +
+	"\x06_score\"V\n" +
+	"\fMissingCause\x12\x16\n" +
+	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x16\n" +
+	"\x06clause\x18\x02 \x01(\tR\x06clause\x12\x16\n" +
+	"\x06detail\x18\x03 \x01(\tR\x06detail\"\x8b\x02\n" +
 	"\n" +
 	"Experiment\x12\x14\n" +
 	"\x05event\x18\x01 \x01(\tR\x05event\x12#\n" +
@@ -1095,40 +1173,42 @@ func file_granary_app_v1_rank_proto_rawDescGZIP() []byte {
 	return file_granary_app_v1_rank_proto_rawDescData
 }
 
-var file_granary_app_v1_rank_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_granary_app_v1_rank_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_granary_app_v1_rank_proto_goTypes = []any{
 	(*RankRequest)(nil),     // 0: granary.app.v1.RankRequest
 	(*RankResponse)(nil),    // 1: granary.app.v1.RankResponse
 	(*Ranking)(nil),         // 2: granary.app.v1.Ranking
 	(*RankedItem)(nil),      // 3: granary.app.v1.RankedItem
 	(*MissingItem)(nil),     // 4: granary.app.v1.MissingItem
-	(*Experiment)(nil),      // 5: granary.app.v1.Experiment
-	(*VariantStats)(nil),    // 6: granary.app.v1.VariantStats
-	(*VariantRate)(nil),     // 7: granary.app.v1.VariantRate
-	(*VariantAmount)(nil),   // 8: granary.app.v1.VariantAmount
-	(*Estimate)(nil),        // 9: granary.app.v1.Estimate
-	(*structpb.Struct)(nil), // 10: google.protobuf.Struct
-	(*FeatureRow)(nil),      // 11: granary.app.v1.FeatureRow
+	(*MissingCause)(nil),    // 5: granary.app.v1.MissingCause
+	(*Experiment)(nil),      // 6: granary.app.v1.Experiment
+	(*VariantStats)(nil),    // 7: granary.app.v1.VariantStats
+	(*VariantRate)(nil),     // 8: granary.app.v1.VariantRate
+	(*VariantAmount)(nil),   // 9: granary.app.v1.VariantAmount
+	(*Estimate)(nil),        // 10: granary.app.v1.Estimate
+	(*structpb.Struct)(nil), // 11: google.protobuf.Struct
+	(*FeatureRow)(nil),      // 12: granary.app.v1.FeatureRow
 }
 var file_granary_app_v1_rank_proto_depIdxs = []int32{
-	10, // 0: granary.app.v1.RankRequest.object:type_name -> google.protobuf.Struct
+	11, // 0: granary.app.v1.RankRequest.object:type_name -> google.protobuf.Struct
 	2,  // 1: granary.app.v1.RankResponse.ranking:type_name -> granary.app.v1.Ranking
 	3,  // 2: granary.app.v1.Ranking.items:type_name -> granary.app.v1.RankedItem
-	11, // 3: granary.app.v1.RankedItem.row:type_name -> granary.app.v1.FeatureRow
-	6,  // 4: granary.app.v1.Experiment.variants:type_name -> granary.app.v1.VariantStats
-	7,  // 5: granary.app.v1.VariantStats.rates:type_name -> granary.app.v1.VariantRate
-	9,  // 6: granary.app.v1.VariantRate.rate:type_name -> granary.app.v1.Estimate
-	9,  // 7: granary.app.v1.VariantRate.difference:type_name -> granary.app.v1.Estimate
-	9,  // 8: granary.app.v1.VariantRate.per_unit:type_name -> granary.app.v1.Estimate
-	9,  // 9: granary.app.v1.VariantRate.per_unit_difference:type_name -> granary.app.v1.Estimate
-	8,  // 10: granary.app.v1.VariantRate.amount:type_name -> granary.app.v1.VariantAmount
-	9,  // 11: granary.app.v1.VariantAmount.per_unit:type_name -> granary.app.v1.Estimate
-	9,  // 12: granary.app.v1.VariantAmount.per_unit_difference:type_name -> granary.app.v1.Estimate
-	13, // [13:13] is the sub-list for method output_type
-	13, // [13:13] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	12, // 3: granary.app.v1.RankedItem.row:type_name -> granary.app.v1.FeatureRow
+	5,  // 4: granary.app.v1.MissingItem.causes:type_name -> granary.app.v1.MissingCause
+	7,  // 5: granary.app.v1.Experiment.variants:type_name -> granary.app.v1.VariantStats
+	8,  // 6: granary.app.v1.VariantStats.rates:type_name -> granary.app.v1.VariantRate
+	10, // 7: granary.app.v1.VariantRate.rate:type_name -> granary.app.v1.Estimate
+	10, // 8: granary.app.v1.VariantRate.difference:type_name -> granary.app.v1.Estimate
+	10, // 9: granary.app.v1.VariantRate.per_unit:type_name -> granary.app.v1.Estimate
+	10, // 10: granary.app.v1.VariantRate.per_unit_difference:type_name -> granary.app.v1.Estimate
+	9,  // 11: granary.app.v1.VariantRate.amount:type_name -> granary.app.v1.VariantAmount
+	10, // 12: granary.app.v1.VariantAmount.per_unit:type_name -> granary.app.v1.Estimate
+	10, // 13: granary.app.v1.VariantAmount.per_unit_difference:type_name -> granary.app.v1.Estimate
+	14, // [14:14] is the sub-list for method output_type
+	14, // [14:14] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_granary_app_v1_rank_proto_init() }
@@ -1139,15 +1219,15 @@ func file_granary_app_v1_rank_proto_init() {
 	file_granary_app_v1_spec_proto_init()
 	file_granary_app_v1_rank_proto_msgTypes[3].OneofWrappers = []any{}
 	file_granary_app_v1_rank_proto_msgTypes[4].OneofWrappers = []any{}
-	file_granary_app_v1_rank_proto_msgTypes[6].OneofWrappers = []any{}
-	file_granary_app_v1_rank_proto_msgTypes[9].OneofWrappers = []any{}
+	file_granary_app_v1_rank_proto_msgTypes[7].OneofWrappers = []any{}
+	file_granary_app_v1_rank_proto_msgTypes[10].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_app_v1_rank_proto_rawDesc), len(file_granary_app_v1_rank_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   10,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
