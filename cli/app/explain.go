@@ -1,6 +1,7 @@
 package app
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -20,12 +21,14 @@ func explainCommand(a *cli.App, t *cli.Target) *cobra.Command {
 		Use:   "explain APP ID",
 		Short: "Show a past decision or list with its features and labels",
 		Long: `Shows the decision on an event as it was made, with the rules and features of its version, and a timeline of
-the labels that have arrived since. ID is the event's id, or for an event without one, the id of its decision or list.
+the labels and reviewers' verdicts that have arrived since. ID is the event's id, or for an event without one, the id of
+its decision or list.
 
 JSON output: the members of a decision, as in "granary app send", and event, data, time, arriveTime, owner, rules,
 labels and repeats. A labelled event also has timeline, with the time, label, value and any amount of each change. A
 list has the members of "granary app rank", candidates and filtered, and each of its items also position, sourceScore,
-features and labels. A retracted event also has retracted and retractTime.`,
+features and labels. A retracted event also has retracted and retractTime. A reviewed one has verdicts, each with time,
+verdict, reviewer, reviewerName and note.`,
 		Example:           "  granary app explain payments p17",
 		Args:              cli.ExactArgs(2, "an app and the id of an event"),
 		ValidArgsFunction: Complete(t, nil),
@@ -67,7 +70,7 @@ func printExplanation(a *cli.App, id string, r *appv1.ExplainDecisionResponse) e
 	}
 	err := printDecision(a, d, figures...)
 	if err == nil {
-		err = printTables(a, timelineRows(r.Timeline))
+		err = printTables(a, timelineRows(r.Timeline), verdictRows(r.Verdicts))
 	}
 	if err != nil || r.Decision == nil {
 		return err
@@ -102,6 +105,14 @@ func timelineRows(timeline []*appv1.GivenLabel) [][]string {
 			amount = strconv.FormatFloat(*l.Amount, 'f', -1, 64)
 		}
 		rows = append(rows, []string{cli.TimeText(l.Time), l.Name, strconv.FormatBool(l.Value), amount})
+	}
+	return rows
+}
+
+func verdictRows(verdicts []*appv1.GivenVerdict) [][]string {
+	rows := [][]string{{"TIME", "VERDICT", "REVIEWER", "NOTE"}}
+	for _, v := range verdicts {
+		rows = append(rows, []string{cli.TimeText(v.Time), v.Verdict, cmp.Or(v.ReviewerName, v.Reviewer), v.Note})
 	}
 	return rows
 }

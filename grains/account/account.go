@@ -28,10 +28,10 @@ const (
 // Kind is the declaration of the kind.
 var Kind = grains.Kind[*accountv1.Account]{
 	Name:    "account",
-	Version: 6,
+	Version: 7,
 	Doc:     "a card account: spending profile, fraud decisions and alerts",
 	Handlers: handlers{
-		grains.On(charged), grains.On(labelled), grains.On(refunded),
+		grains.On(charged), grains.On(labelledOrLate), grains.On(refunded),
 		grains.OnRead(fraud.AuthorizeLookups, assess, authorize),
 		fraud.OnSent(suspected), grains.Query(profile),
 	},

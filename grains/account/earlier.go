@@ -28,6 +28,10 @@ var earlier = []grains.Logic[*accountv1.Account]{
 		grains.On(current.chargedV3), grains.On(labelled), grains.On(refundedV3),
 		grains.OnRead(fraud.AuthorizeLookups, assess, authorize), fraud.OnSent(suspected), grains.Query(profile),
 	}},
+	{Version: 6, Handlers: handlers{
+		grains.On(charged), grains.On(labelled), grains.On(refunded),
+		grains.OnRead(fraud.AuthorizeLookups, assess, authorize), fraud.OnSent(suspected), grains.Query(profile),
+	}},
 }
 
 const v3 logic = 0

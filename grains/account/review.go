@@ -39,6 +39,26 @@ func openReview(t *grains.Turn, s *accountv1.Account, e *entityv1.OpenReview) {
 	}
 }
 
+// labelledOrLate is [labelled] from version 7 on. It takes the labels of verdicts from their cases, and passes a label
+// that loses by its time on to its case, where it may contradict a reviewer.
+func labelledOrLate(t *grains.Turn, s *accountv1.Account, e *accountv1.Labelled) error {
+	l, id := ledgerOf(s), hash64(e.TransactionId)
+	c := l.find(id)
+	known := c != nil || l.dispute(id) != nil || l.attempt(id) != nil
+	if sender, _ := t.Sender(); sender.Kind == review.KindName && known {
+		e.Merchant = "" // the charge may name another merchant than its Authorize did
+	}
+	latest, at := currentLabel(s, l, c, id), t.EventTime().UnixMicro()
+	late := latest != nil && !latest.Imported && !e.Imported && e.Fraud != latest.Fraud && at < latest.LabelledAtMicros
+	if err := labelled(t, s, e); err != nil {
+		return err
+	}
+	if i := slices.Index(l.ReviewIds, id); late && i >= 0 {
+		t.Send(review.Grain(l.ReviewKeys[i]), &entityv1.MarkReview{Fraud: e.Fraud, Time: at, Late: true})
+	}
+	return nil
+}
+
 // markReview passes a label on to its transaction's case, if there is one.
 func (l ledger) markReview(t *grains.Turn, id uint64, label *dispute) {
 	if i := slices.Index(l.ReviewIds, id); i >= 0 {

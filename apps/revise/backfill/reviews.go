@@ -42,7 +42,7 @@ func (w *worker) repairReview(ctx context.Context, listed actors.ListedGrain) er
 	if err != nil || state.Opened == nil {
 		return err
 	}
-	if state.Mark == nil && listed.Seq != review.OpenSeq { // a listing would take it for resolved
+	if state.Mark == nil && !review.MayBeOpen(listed.Seq) { // a listing would take it for resolved
 		err = Reopen(ctx, w.Grains, grain, state.Opened)
 	}
 	if err != nil {

@@ -30,7 +30,19 @@ func Explanation(id string, res *appv1.ExplainDecisionResponse) Object {
 	if len(res.Timeline) > 0 {
 		o = o.With("timeline", timelineOf(res.Timeline))
 	}
+	if len(res.Verdicts) > 0 {
+		o = o.With("verdicts", verdictsOf(res.Verdicts))
+	}
 	return o
+}
+
+func verdictsOf(given []*appv1.GivenVerdict) []Object {
+	verdicts := make([]Object, len(given))
+	for i, v := range given {
+		verdicts[i] = Object{}.With("time", v.Time.AsTime()).With("verdict", v.Verdict).With("reviewer", v.Reviewer).
+			With("reviewerName", v.ReviewerName).With("note", v.Note)
+	}
+	return verdicts
 }
 
 func timelineOf(changes []*appv1.GivenLabel) []Object {

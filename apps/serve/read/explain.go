@@ -20,6 +20,7 @@ import (
 	"github.com/granary-dev/granary/grains/app"
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/grains/app/spec"
+	"github.com/granary-dev/granary/grains/system/review"
 	"github.com/granary-dev/granary/internal/excerpt"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -38,7 +39,14 @@ func (s *Service) Explain(ctx context.Context, req *appv1.ExplainDecisionRequest
 	if err != nil {
 		return nil, err
 	}
-	return s.ExplainCase(ctx, a, c)
+	res, err := s.ExplainCase(ctx, a, c)
+	if err != nil || c.Flag == nil {
+		return res, err
+	}
+	queued := &pb.Review{}
+	err = s.Grains.Get(ctx, review.Grain(c.Flag.Review), queued)
+	res.Verdicts = review.Verdicts(queued)
+	return res, err
 }
 
 // FindCase returns the event with an id or alias, with its labels and its app.

@@ -3,6 +3,7 @@ package reviews
 import (
 	"context"
 	"encoding/json"
+	"slices"
 	"strings"
 	"time"
 
@@ -43,8 +44,11 @@ func stateOf(m *pb.MarkReview) reviewv1.State {
 }
 
 func summarize(name string, r *pb.Review) *reviewv1.Case {
-	c := &reviewv1.Case{Name: name, Source: SourceOf(name), State: stateOf(r.Mark)}
-	if r.Mark != nil {
+	c := &reviewv1.Case{Name: name, Source: SourceOf(name), State: stateOf(r.Mark), Revision: r.Marked}
+	if label := r.Contradiction; label != nil {
+		c.State = reviewv1.State_STATE_OPEN
+		c.Contradiction = &reviewv1.Contradiction{Verdict: review.Given(r.Mark), LabelTime: timestamp(label.Time)}
+	} else if r.Mark != nil {
 		c.Reviewer, c.MarkTime = r.Mark.Reviewer, timestamp(r.Marked)
 		c.ReviewerName, c.Note = r.Mark.ReviewerName, r.Mark.Note
 	}
@@ -79,9 +83,10 @@ func (s Service) Get(ctx context.Context, name string) (*reviewv1.GetCaseRespons
 	if err != nil {
 		return nil, err
 	}
-	res := &reviewv1.GetCaseResponse{Case: summarize(name, r)}
+	res := &reviewv1.GetCaseResponse{Case: summarize(name, r), Verdicts: review.Verdicts(r)}
 	if r.Opened.Payment != nil {
 		explainPayment(res, r.Opened)
+		res.Timeline = paymentTimeline(r)
 		return res, nil
 	}
 	a, err := s.Apps.LoadFresh(ctx, strings.TrimPrefix(res.Case.Source, AppPrefix))
@@ -93,8 +98,20 @@ func (s Service) Get(ctx context.Context, name string) (*reviewv1.GetCaseRespons
 	if err != nil {
 		return nil, err
 	}
+	res.Verdicts = review.Verdicts(r)
 	res.Timeline, err = s.readTimeline(ctx, a, res.Case)
 	return res, err
+}
+
+// paymentTimeline returns the labels that have reached an account's case, other than those of its verdicts.
+func paymentTimeline(r *pb.Review) (labels []*appv1.GivenLabel) {
+	for _, m := range review.History(r) {
+		if m.Reviewer == "" {
+			labels = append(labels, &appv1.GivenLabel{Name: accountLabel, Value: m.Fraud, Time: timestamp(m.Time)})
+		}
+	}
+	slices.SortStableFunc(labels, func(a, b *appv1.GivenLabel) int { return a.Time.AsTime().Compare(b.Time.AsTime()) })
+	return labels
 }
 
 // readTimeline returns none for an event that has repeated an id, because the labels are those of the first.

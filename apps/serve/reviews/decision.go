@@ -2,6 +2,7 @@ package reviews
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"google.golang.org/grpc/codes"
@@ -101,28 +102,71 @@ func (d *decision) entities(keys []*reviewv1.Key) (all []*reviewv1.Entity) {
 }
 
 // markDecision gives the verdict to the decision's case. Without one, it only sends the label.
-func (s Service) markDecision(ctx context.Context, req *reviewv1.MarkCaseRequest, reviewer Reviewer) error {
+func (s Service) markDecision(ctx context.Context, req *reviewv1.MarkCaseRequest, reviewer Reviewer) (int64, error) {
 	d, err := s.findDecision(ctx, req.Decision)
-	if err != nil {
-		return err
-	}
-	r := d.asReview()
-	label := labelOf(d.app, r.Opened)
 	switch {
+	case err != nil:
+		return 0, err
 	case d.queued != "":
 		return s.markQueued(ctx, d.queued, req, reviewer)
+	}
+	if err := d.checkUnqueued(req); err != nil {
+		return 0, err
+	}
+	r := d.asReview()
+	m := s.newMark(r, req, reviewer)
+	if !isStale(req, r) {
+		r, err = s.labelDecision(ctx, d, req, m)
+	}
+	switch {
+	case err != nil:
+		return 0, err
+	case req.SeenRevision != nil && (r.Mark == nil || r.Mark.Fraud != m.Fraud): // a label has no reviewer to compare
+		return 0, errChanged(r)
+	}
+	return r.Marked, nil
+}
+
+func (d *decision) checkUnqueued(req *reviewv1.MarkCaseRequest) error {
+	switch {
 	case dismisses(req):
 		return answer.InvalidCode(codes.FailedPrecondition, NotMarkable, "decision",
 			"is not in the review queue, so it has no case to dismiss")
 	case d.Retracted != 0: // the label would apply to the next event with the id
 		return answer.InvalidCode(codes.FailedPrecondition, NotMarkable, "decision", "its event was retracted")
-	case label == "":
+	case labelOf(d.app, d.asReview().Opened) == "":
 		return answer.InvalidCode(codes.FailedPrecondition, NotMarkable, "decision",
 			"is not in the review queue, and the app has no label to send; add labels: {fraud: {of: %s}}", d.Opened.Event.Type)
 	case req.Note != "":
 		return answer.Invalid(InvalidNote, "note", "cannot be stored, because the decision is not in the review queue")
 	}
-	_, err = s.Ingest.Send(ctx, &appv1.SendEventsRequest{App: req.Decision.App, Event: spec.LabelEvent(label),
-		Events: []string{labelJSON(r.Opened, s.newMark(r, req, reviewer))}, WaitAll: true})
-	return err
+	return nil
+}
+
+// labelDecision sends the label of a mark, and returns the decision afterwards. The marks of one revision share an
+// event id, so the label's owner stores only the first.
+func (s Service) labelDecision(ctx context.Context, d *decision, req *reviewv1.MarkCaseRequest, m *pb.MarkReview,
+) (*pb.Review, error) {
+	r := d.asReview()
+	send := &appv1.SendEventsRequest{App: req.Decision.App, Event: spec.LabelEvent(labelOf(d.app, r.Opened)),
+		Events: []string{labelJSON(r.Opened, m)}, WaitAll: true}
+	if req.SeenRevision != nil {
+		send.BatchId, send.ListConflicts = fmt.Sprintf("verdict/%d/%d", d.Opened.Arrived, r.Marked), true
+	}
+	for {
+		res, err := s.Ingest.Send(ctx, send)
+		if err == nil && res.Accepted == 0 { // the other mark may still be on its way to the case
+			err = s.Barrier.AwaitAll(ctx)
+		}
+		if err == nil {
+			d, err = s.findDecision(ctx, req.Decision)
+		}
+		if err != nil {
+			return nil, err
+		}
+		if after := d.asReview(); res.Accepted > 0 || after.Marked != r.Marked {
+			return after, nil
+		}
+		send.BatchId = "" // the other mark no longer counts, as after an edit of the label
+	}
 }

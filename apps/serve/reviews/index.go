@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/grains/app/plan"
+	"github.com/granary-dev/granary/grains/system/review"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 	reviewv1 "github.com/granary-dev/granary/proto/granary/review/v1"
 )
@@ -66,7 +67,7 @@ func keyHash(entity, key string) uint64 {
 
 // entryOf returns nil for a case that the index leaves out.
 func (x *index) entryOf(name string, r *pb.Review) *entry {
-	if r.GetOpened() == nil || x.openOnly && r.Mark != nil {
+	if r.GetOpened() == nil || x.openOnly && !review.IsOpen(r) {
 		return nil
 	}
 	c := summarize(name, r)

@@ -9,6 +9,7 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/apps/registry"
 	"github.com/granary-dev/granary/cluster/routing/answer"
+	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/system/review"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 	reviewv1 "github.com/granary-dev/granary/proto/granary/review/v1"
@@ -65,6 +66,12 @@ func (s Service) List(ctx context.Context, sources []string, filter *reviewv1.Li
 	return cases, q.after, nil
 }
 
+// ListNamed returns those of some cases that exist.
+func (s Service) ListNamed(ctx context.Context, names []string) ([]*reviewv1.Case, error) {
+	names = slices.DeleteFunc(slices.Clone(names), func(name string) bool { return grains.CheckKey(name) != nil })
+	return s.newSearch(nil, &reviewv1.ListCasesRequest{}, "").read(ctx, names)
+}
+
 // nextKeys reads n keys of each source and shard. It returns those that may match, in order, and moves on.
 func (q *search) nextKeys(ctx context.Context, n int) (keys []string, _ error) {
 	tags := review.Terms{Outcome: q.filter.Outcome, Rule: q.filter.Rule, Keys: []string{q.filter.Key}}.Tags()
@@ -95,7 +102,9 @@ func (q *search) nextKeys(ctx context.Context, n int) (keys []string, _ error) {
 }
 
 func (q *search) mayMatch(g actors.ListedGrain, tags []string) bool {
-	if state := q.filter.State; state != 0 && (state == reviewv1.State_STATE_OPEN) != (g.Seq == review.OpenSeq) {
+	state := q.filter.State
+	wantsOpen := state == reviewv1.State_STATE_OPEN
+	if wantsOpen && !review.MayBeOpen(g.Seq) || !wantsOpen && state != 0 && g.Seq == review.OpenSeq {
 		return false
 	}
 	return !slices.ContainsFunc(tags, func(tag string) bool { return !strings.Contains(g.Key, tag) })

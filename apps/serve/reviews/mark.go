@@ -1,7 +1,9 @@
 package reviews
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -15,6 +17,7 @@ import (
 	"github.com/granary-dev/granary/grains/app/kinds/casekind"
 	"github.com/granary-dev/granary/grains/app/spec"
 	"github.com/granary-dev/granary/grains/system/review"
+	"github.com/granary-dev/granary/internal/excerpt"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 	reviewv1 "github.com/granary-dev/granary/proto/granary/review/v1"
@@ -25,18 +28,20 @@ const (
 	MaxNote = 2000
 	// markAttempts bounds how often a verdict starts over because another one has overtaken it.
 	markAttempts = 8
+	// labelTimeout bounds how long a stored verdict waits for its label to reach the account.
+	labelTimeout = 2 * time.Second
 )
 
 // Reviewer is the caller that gives a verdict. Only the principal identifies it.
 type Reviewer struct{ Principal, Name string }
 
-// Mark is ReviewService.MarkCase.
-func (s Service) Mark(ctx context.Context, req *reviewv1.MarkCaseRequest, reviewer Reviewer) error {
+// Mark is ReviewService.MarkCase. It returns the new revision of the case.
+func (s Service) Mark(ctx context.Context, req *reviewv1.MarkCaseRequest, reviewer Reviewer) (int64, error) {
 	switch length := utf8.RuneCountInString(req.Note); {
 	case req.State != reviewv1.State_STATE_FRAUD && req.State != reviewv1.State_STATE_GENUINE && !dismisses(req):
-		return answer.Invalid(InvalidState, "state", "must be STATE_FRAUD, STATE_GENUINE or STATE_DISMISSED")
+		return 0, answer.Invalid(InvalidState, "state", "must be STATE_FRAUD, STATE_GENUINE or STATE_DISMISSED")
 	case length > MaxNote:
-		return answer.Invalid(InvalidNote, "note", "has %d characters; at most %d are allowed", length, MaxNote)
+		return 0, answer.Invalid(InvalidNote, "note", "has %d characters; at most %d are allowed", length, MaxNote)
 	}
 	if req.Decision != nil {
 		return s.markDecision(ctx, req, reviewer)
@@ -49,14 +54,14 @@ func dismisses(req *reviewv1.MarkCaseRequest) bool {
 }
 
 func (s Service) markQueued(ctx context.Context, name string, req *reviewv1.MarkCaseRequest, reviewer Reviewer,
-) (err error) {
+) (revision int64, err error) {
 	for range markAttempts {
-		err = s.markOnce(ctx, name, req, reviewer)
+		revision, err = s.markOnce(ctx, name, req, reviewer)
 		if err == nil || answer.Of(err).Reason != answer.Rejected {
 			break
 		}
 	}
-	return err
+	return revision, err
 }
 
 // newMark returns a mark that follows the event and its last label, whose times may be ahead of the clock.
@@ -66,30 +71,95 @@ func (s Service) newMark(r *pb.Review, req *reviewv1.MarkCaseRequest, reviewer R
 		Time: max(s.Apps.Now().UnixMicro(), r.Opened.Payment.GetAtMicros(), r.Mark.GetTime()+1)}
 }
 
-func (s Service) markOnce(ctx context.Context, name string, req *reviewv1.MarkCaseRequest, reviewer Reviewer) error {
+func (s Service) markOnce(ctx context.Context, name string, req *reviewv1.MarkCaseRequest, reviewer Reviewer,
+) (revision int64, _ error) {
 	r, err := s.read(ctx, name)
 	if err != nil {
-		return err
+		return 0, err
 	}
-	if dismisses(req) && review.HasVerdict(r.Mark) {
+	m := s.newMark(r, req, reviewer)
+	if err := checkMark(r, m, req); err != nil {
+		return 0, err
+	}
+	verdict := &pb.ResolveReview{Mark: m}
+	if r.Opened.Payment == nil && !m.Dismissed {
+		err = s.addLabel(ctx, name, r.Opened, verdict)
+	}
+	if err == nil {
+		err = s.give(ctx, name, r.Opened, &pb.GiveVerdict{Verdict: verdict, Seen: req.SeenRevision})
+	}
+	if err != nil {
+		return 0, err
+	}
+	// The caller has not seen a change that has followed its mark, so it then keeps the earlier revision.
+	if after, err := s.read(ctx, name); err == nil && review.Repeats(m, after) {
+		return after.Marked, nil
+	}
+	return r.Marked, nil
+}
+
+// checkMark explains what the case's turn would reject.
+func checkMark(r *pb.Review, m *pb.MarkReview, req *reviewv1.MarkCaseRequest) error {
+	switch {
+	case isStale(req, r) && !review.Repeats(m, r):
+		return errChanged(r)
+	case m.Dismissed && review.HasVerdict(r.Mark):
 		return answer.InvalidCode(codes.FailedPrecondition, NotMarkable, "state",
 			"the case is already marked as fraud or genuine, which a dismissal cannot take back")
-	}
-	if dismisses(req) && r.Mark.GetFailed() {
+	case m.Dismissed && r.Mark.GetFailed():
 		return answer.InvalidCode(codes.FailedPrecondition, NotMarkable, "state",
 			"the case is already closed because its payment has failed, so it needs no dismissal")
 	}
-	m := s.newMark(r, req, reviewer)
-	if r.Opened.Payment == nil {
-		return s.markEvent(ctx, name, r.Opened, m)
+	return nil
+}
+
+func isStale(req *reviewv1.MarkCaseRequest, r *pb.Review) bool {
+	return req.SeenRevision != nil && *req.SeenRevision != r.Marked
+}
+
+func errChanged(r *pb.Review) error {
+	change := "it is open again"
+	if m := r.Mark; r.Contradiction != nil {
+		change += ", because a label contradicts its verdict"
+	} else if m.GetFailed() {
+		change = "its payment has failed"
+	} else if m != nil {
+		change = cmp.Or(m.ReviewerName, m.Reviewer, "a label") + " has marked it as " + review.Given(m).Verdict
+		if m.Note != "" {
+			change += fmt.Sprintf(" with the note %q", excerpt.Of(m.Note))
+		}
+	}
+	return &answer.Refusal{Code: codes.FailedPrecondition, Reason: CaseChanged,
+		Message: "the case has changed: " + change + "; get it again, and mark it with its new revision"}
+}
+
+func (s Service) give(ctx context.Context, name string, o *pb.OpenReview, e *pb.GiveVerdict) error {
+	c, m := s.Apps.Grains, e.Verdict.Mark
+	if kind, _ := c.Catalog.Kind(review.KindName); c.Catalog.ActiveVersion(kind) < review.GiveVersion {
+		return s.giveDuringUpgrade(ctx, name, o, e.Verdict)
+	}
+	err := s.commit(ctx, e, m.Time, review.Grain(name))
+	if err == nil && o.Payment != nil && !m.Dismissed {
+		// The caller may read the account next. If its shard is unavailable, the label follows later.
+		ctx, cancel := context.WithTimeout(ctx, labelTimeout)
+		defer cancel()
+		_ = s.Barrier.AwaitShards(ctx, c.Table().Shard("", review.KindName, name))
+	}
+	return err
+}
+
+// giveDuringUpgrade sends the events of release 0.8.0, whose turns check no revision.
+func (s Service) giveDuringUpgrade(ctx context.Context, name string, o *pb.OpenReview, v *pb.ResolveReview) error {
+	m := v.Mark
+	if o.Payment == nil {
+		return s.commit(ctx, v, m.Time, review.Grain(name))
 	}
 	// The label goes first and also resolves the case, so a failure loses only the reviewer's name and note. Both carry
 	// one time, so the case agrees with the labels even if two reviewers mark it at once.
 	if !m.Dismissed {
-		err = s.labelPayment(ctx, r.Opened, m)
-	}
-	if err != nil {
-		return err
+		if err := s.labelPayment(ctx, o, m); err != nil {
+			return err
+		}
 	}
 	return s.commit(ctx, m, m.Time, review.Grain(name))
 }
@@ -99,9 +169,7 @@ func (s Service) labelPayment(ctx context.Context, o *pb.OpenReview, m *pb.MarkR
 	p, grain := o.Payment, Accounts+"/"+o.Payment.Account
 	err := s.commit(ctx, &accountv1.Labelled{TransactionId: p.TransactionId, Fraud: m.Fraud}, m.Time, grain)
 	if err != nil && answer.Of(err).Reason == answer.Rejected {
-		declined := !o.Charged && p.Decision.GetOutcome() == accountv1.Outcome_OUTCOME_DECLINE
-		err = s.commit(ctx, &accountv1.Labelled{TransactionId: p.TransactionId, Fraud: m.Fraud, Merchant: p.Merchant,
-			ChargedAtMicros: p.AtMicros, Attempt: declined}, m.Time, grain)
+		err = s.commit(ctx, review.PaymentLabel(o, m), m.Time, grain)
 	}
 	return err
 }
@@ -119,20 +187,18 @@ func labelJSON(o *pb.OpenReview, m *pb.MarkReview) string {
 		spec.LabelTimeField: time.UnixMicro(m.Time).UTC().Format(time.RFC3339Nano)})
 }
 
-func (s Service) markEvent(ctx context.Context, name string, o *pb.OpenReview, m *pb.MarkReview) error {
+// addLabel adds the event that gives a verdict's label, if the app has one.
+func (s Service) addLabel(ctx context.Context, name string, o *pb.OpenReview, verdict *pb.ResolveReview) error {
 	a, err := s.Apps.LoadFresh(ctx, strings.TrimPrefix(SourceOf(name), AppPrefix))
 	if err != nil {
 		return err
 	}
-	verdict := &pb.ResolveReview{Mark: m}
-	if !m.Dismissed {
-		verdict.Label = labelOf(a, o)
-	}
+	verdict.Label = labelOf(a, o)
 	if verdict.Label != "" {
 		event := a.Active.Event(spec.LabelEvent(verdict.Label))
-		json := labelJSON(o, m)
+		json := labelJSON(o, verdict.Mark)
 		verdict.Event = &pb.Event{Type: event.Name, Json: json, Verdict: true}
 		verdict.Owner = app.EntityGrain(event.OwnerKey(event.Read(json), xxhash.Sum64String(name)))
 	}
-	return s.commit(ctx, verdict, m.Time, review.Grain(name))
+	return nil
 }

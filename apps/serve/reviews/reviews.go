@@ -25,6 +25,8 @@ import (
 
 // Error reasons. They are part of the public API.
 const (
+	CaseChanged   = "CASE_CHANGED"
+	InvalidNames  = "INVALID_NAMES"
 	InvalidNote   = "INVALID_NOTE"
 	InvalidOrder  = "INVALID_ORDER"
 	InvalidSource = "INVALID_SOURCE"

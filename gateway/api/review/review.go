@@ -19,7 +19,10 @@ import (
 	reviewv1 "github.com/granary-dev/granary/proto/granary/review/v1"
 )
 
-const maxAuditedID = 256
+const (
+	maxAuditedID = 256
+	maxNames     = 100
+)
 
 var (
 	readCase = api.Access{Action: auth.Read, Target: caseTarget}
@@ -67,6 +70,9 @@ func (s *Service) Methods() []api.Method {
 
 // ListCases is ReviewService.ListCases.
 func (s *Service) ListCases(ctx context.Context, req *reviewv1.ListCasesRequest) (*reviewv1.ListCasesResponse, error) {
+	if len(req.Names) > 0 {
+		return s.listNamed(ctx, req.Names)
+	}
 	if reviewv1.State_name[int32(req.State)] == "" {
 		return nil, answer.Invalid(reviews.InvalidState, "state", "%d is not a state", req.State)
 	}
@@ -109,6 +115,19 @@ func (s *Service) ListCases(ctx context.Context, req *reviewv1.ListCasesRequest)
 		res.NextPageToken = page.Token([]byte(after))
 	}
 	return res, nil
+}
+
+func (s *Service) listNamed(ctx context.Context, names []string) (*reviewv1.ListCasesResponse, error) {
+	if len(names) > maxNames {
+		return nil, answer.Invalid(reviews.InvalidNames, "names", "has %d; at most %d are allowed", len(names), maxNames)
+	}
+	for _, name := range names {
+		if err := s.Guard.Authorize(ctx, auth.Read, sourceTarget(reviews.SourceOf(name))); err != nil {
+			return nil, err
+		}
+	}
+	cases, err := s.Reviews.ListNamed(ctx, names)
+	return &reviewv1.ListCasesResponse{Cases: cases}, err
 }
 
 // sources checks the source of a request. Without one, it returns all that the caller may read.
@@ -160,5 +179,6 @@ func (s *Service) markCase(ctx context.Context, req *reviewv1.MarkCaseRequest) (
 		caller := api.CallerOf(ctx).Principal
 		reviewer = reviews.Reviewer{Principal: caller.String(), Name: caller.DisplayName}
 	}
-	return &reviewv1.MarkCaseResponse{}, s.Reviews.Mark(ctx, req, reviewer)
+	revision, err := s.Reviews.Mark(ctx, req, reviewer)
+	return &reviewv1.MarkCaseResponse{Revision: revision}, err
 }

@@ -168,7 +168,7 @@ func TestMarksAndLabelsOfAnApp(t *testing.T) {
 	d.await("a:genuine:anonymous b:open early:fraud")
 
 	d.Send("fraud_label", `{"id":"a","at":1000000100}`, `{"id":"b","value":false}`) // the first is older than the mark
-	d.await("a:genuine:anonymous b:genuine early:fraud")
+	d.await("a:open b:genuine early:fraud")
 	d.Send("chargeback", `{"payment":"a"}`)
 	d.Send("fraud_label", fmt.Sprintf(`{"id":"b","at":%d}`, time.Now().Unix()+200))
 	d.await("a:fraud b:fraud early:fraud")

@@ -3,8 +3,9 @@
 // A key is SOURCE/TIME/ID/TAGS. It sorts by newest event time, and its tags are hashes of the values that filters
 // compare, so a search reads only the states that it is likely to return.
 //
-// Invariant: an open grain has had only its OpenReview, because every later event closes or deletes it. A listing
-// therefore tells an open case by its seq. Moving cases between keys instead would cost a deletion for each label.
+// Invariant: an open grain has had only its OpenReview, or at least four events if it is open again after a verdict.
+// Most closed ones have had two or three, so a listing skips them by their seq. Moving cases between keys instead would
+// cost a deletion for each label.
 package review
 
 import (
@@ -23,21 +24,33 @@ const (
 	KindName = "granary.review"
 	// Accounts is the source of the accounts' cases. Any other source is the name of an app.
 	Accounts = "_account"
-	// OpenSeq is the seq of an open case.
+	// OpenSeq is the seq of a case that has never been closed.
 	OpenSeq = 1
+	// GiveVersion is the version of the kind that added GiveVerdict and the history.
+	GiveVersion = 3
 
-	maxTime = 1<<56 - 1
+	// reopenedSeq follows the OpenReview, a verdict, its label and a label that contradicts it.
+	reopenedSeq = 4
+	maxTime     = 1<<56 - 1
 )
 
 // Kind is the declaration of the kind.
 var Kind = grains.Kind[*pb.Review]{
-	Name: KindName, Version: verdictVersion, Doc: "A case of the review queue.", OneEvent: true,
-	Streams:  []string{LabelStream},
-	Handlers: grains.Handlers[*pb.Review]{grains.On(open), grains.On(mark), grains.On(remove), grains.On(resolve)},
+	Name: KindName, Version: GiveVersion, Doc: "A case of the review queue.", OneEvent: true,
+	Streams: []string{LabelStream},
+	Handlers: handlers{
+		grains.On(open), grains.On(markOrContradict), grains.On(removeOrReopen), grains.On(giveUnchecked), grains.On(give),
+	},
 	Earlier: []grains.Logic[*pb.Review]{
-		{Version: 1, Handlers: grains.Handlers[*pb.Review]{grains.On(open), grains.On(mark), grains.On(remove)}},
+		{Version: 1, Handlers: handlers{grains.On(open), grains.On(mark), grains.On(remove)}},
+		{Version: 2, Handlers: handlers{grains.On(open), grains.On(mark), grains.On(remove), grains.On(resolve)}},
 	},
 }
+
+type handlers = grains.Handlers[*pb.Review]
+
+// MayBeOpen reports whether a case with a seq can be open.
+func MayBeOpen(seq uint64) bool { return seq == OpenSeq || seq >= reopenedSeq }
 
 // Grain returns the grain with a key.
 func Grain(key string) string { return KindName + "/" + key }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/granary-dev/granary/grains/grainstest"
 	"github.com/granary-dev/granary/grains/system/review"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
@@ -66,5 +67,62 @@ func TestDismissalOfAFailedCaseIsRejected(t *testing.T) {
 		if rejected := err != nil; rejected != (i >= 2) {
 			t.Errorf("%v gets %v", e, err)
 		}
+	}
+}
+
+func publish(t *testing.T, c *grainstest.Cluster, events ...proto.Message) *pb.Review {
+	t.Helper()
+	for _, e := range events {
+		if _, err := c.Publish(review.Grain("a"), grainstest.Event{Message: e}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return c.State(review.Grain("a")).(*pb.Review)
+}
+
+func verdict(reviewer string, time int64, fraud bool) *pb.GiveVerdict {
+	return &pb.GiveVerdict{Verdict: &pb.ResolveReview{Mark: &pb.MarkReview{Reviewer: reviewer, Time: time, Fraud: fraud}}}
+}
+
+func openEvent() *pb.OpenReview {
+	return &pb.OpenReview{Event: &pb.Open{Event: &pb.Event{}, Judgment: &pb.Judgment{Decision: &appv1.Decision{}}}}
+}
+
+// Both gateways have read the case while it was open.
+func TestVerdictOnAnEarlierRevisionIsRejected(t *testing.T) {
+	c := grainstest.NewCluster(t, review.Kind.MustDefine())
+	first, retry, second := verdict("ada", 5, true), verdict("ada", 6, true), verdict("bob", 7, false)
+	first.Seen, retry.Seen, second.Seen = new(int64(0)), new(int64(0)), new(int64(0))
+	publish(t, c, openEvent(), first, retry)
+	_, err := c.Publish(review.Grain("a"), grainstest.Event{Message: second})
+	if s := publish(t, c); err == nil || s.Mark.Reviewer != "ada" || len(s.History) != 1 {
+		t.Errorf("the second verdict gets %v, and leaves %v", err, s)
+	}
+}
+
+func TestOnlyAnUnknownLabelContradictsAVerdict(t *testing.T) {
+	c := grainstest.NewCluster(t, review.Kind.MustDefine())
+	overruled, ofAda := &pb.MarkReview{Time: 2, Fraud: true}, &pb.MarkReview{Time: 5, Fraud: true}
+	s := publish(t, c, openEvent(), overruled, verdict("ada", 5, true), verdict("bob", 6, false), ofAda, overruled,
+		&pb.MarkReview{Time: 2, Fraud: true, Late: true}, &pb.MarkReview{Time: 3, Late: true})
+	if review.IsOpen(s) {
+		t.Fatalf("the case is open again: %v", s)
+	}
+	if s = publish(t, c, &pb.MarkReview{Time: 4, Fraud: true}, &pb.MarkReview{Time: 6}); !review.IsOpen(s) {
+		t.Fatalf("the case is still closed: %v", s)
+	}
+	if s = publish(t, c, &pb.MarkReview{Time: 7, Fraud: true}); review.IsOpen(s) {
+		t.Errorf("a later label has left the case open: %v", s)
+	}
+}
+
+func TestLabelsDoNotDisplaceVerdicts(t *testing.T) {
+	c := grainstest.NewCluster(t, review.Kind.MustDefine())
+	s := publish(t, c, openEvent(), verdict("ada", 5, true))
+	for i := range int64(300) {
+		s = publish(t, c, &pb.MarkReview{Time: 10 + i})
+	}
+	if verdicts := review.Verdicts(s); len(verdicts) != 1 || len(s.History) != 100 {
+		t.Errorf("the case has %d marks, with the verdicts %v", len(s.History), verdicts)
 	}
 }

@@ -14,8 +14,48 @@ import (
 // LabelStream has the verdicts and labels of all apps.
 const LabelStream = "app.labels"
 
-// verdictVersion is the version of the kind that added notes and ResolveReview.
-const verdictVersion = 2
+// give decides between reviewers who mark a case at once: the first changes its revision, which rejects the others.
+func give(t *grains.Turn, s *pb.Review, e *pb.GiveVerdict) error {
+	if s.Opened == nil { // the case has expired
+		t.Delete()
+		return nil
+	}
+	m, before, payment := e.Verdict.Mark, s.Marked, s.Opened.Payment
+	m.Labelled = e.Verdict.Event != nil || payment != nil && !m.Dismissed
+	switch {
+	case Repeats(m, s) && m.Labelled == s.Mark.Labelled:
+		return nil
+	case e.Seen != nil && *e.Seen != s.Marked && !Repeats(m, s), isOvertaken(m, s.Mark):
+		return errOvertaken()
+	}
+	remember(s, m)
+	if payment == nil {
+		if err := resolve(t, s, e.Verdict); err != nil {
+			return err
+		}
+	} else if m.Labelled {
+		t.Send("account/"+payment.Account, PaymentLabel(s.Opened, m))
+	}
+	s.Mark, s.Contradiction = m, nil
+	revise(t, s, before)
+	return nil
+}
+
+// giveUnchecked takes a verdict from a gateway that does not know yet that version 3 is active.
+func giveUnchecked(t *grains.Turn, s *pb.Review, e *pb.ResolveReview) error {
+	return give(t, s, &pb.GiveVerdict{Verdict: e})
+}
+
+// Repeats reports whether a verdict is the one that has closed a case, as after a lost response.
+func Repeats(m *pb.MarkReview, s *pb.Review) bool { return !IsOpen(s) && isRetry(m, s.Mark) }
+
+func isOvertaken(m, last *pb.MarkReview) bool {
+	return last != nil && m.Time <= last.Time || overturns(m, last)
+}
+
+func errOvertaken() error {
+	return grains.Reject("the case was marked or labelled at the same time; mark it again")
+}
 
 // resolve does everything in one turn, so no failure can close a case without publishing its verdict. It rejects a
 // verdict that is not the latest, which keeps the case, the stream and the label in one order.
@@ -25,8 +65,8 @@ func resolve(t *grains.Turn, s *pb.Review, e *pb.ResolveReview) error {
 		return nil
 	}
 	m, last := e.Mark, s.Mark
-	if last != nil && m.Time <= last.Time || overturns(m, last) {
-		return grains.Reject("the case was marked or labelled at the same time; mark it again")
+	if isOvertaken(m, last) {
+		return errOvertaken()
 	}
 	s.Mark = m
 	if e.Event != nil {

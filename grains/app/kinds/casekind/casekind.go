@@ -15,21 +15,22 @@ import (
 // order. Both messages may be repeated without effect, which lets a backfill send them again. [eval.Case] has the rules
 // of labels; the grain adds aliases, reviews and the fetching of its event.
 var Kind = grains.Kind[*pb.Case]{
-	Name: app.CaseKind, Version: 5, Doc: "An event of an app with its decision and labels.",
+	Name: app.CaseKind, Version: 6, Doc: "An event of an app with its decision and labels.",
 	OneEvent: true, RarelyUsed: true,
 	Streams:  []string{app.LabelStream},
 	Requires: []*grains.Definition{review.Kind.MustDefine()},
-	Handlers: aliasHandlers(),
+	Handlers: aliasHandlers(labelOrLate),
 	Earlier: []grains.Logic[*pb.Case]{
 		{Version: 1, Handlers: caseHandlers(open)},
 		{Version: 2, Handlers: append(caseHandlers(openOrKeep), grains.On(retractCase), grains.On(retractLabel))},
 		{Version: 3, Handlers: borrowingHandlers(labelAndFetch, closeCase)},
-		{Version: 4, Handlers: aliasHandlers()}, // its records have no amounts with unless
+		{Version: 4, Handlers: aliasHandlers(labelOrClaim)}, // its records have no amounts with unless
+		{Version: 5, Handlers: aliasHandlers(labelOrClaim)},
 	},
 }
 
-func aliasHandlers() grains.Handlers[*pb.Case] {
-	return append(borrowingHandlers(labelOrClaim, closeWithRemnant), grains.On(finishing(keepRemnant)),
+func aliasHandlers(onLabel func(*grains.Turn, *pb.Case, *pb.Label) error) grains.Handlers[*pb.Case] {
+	return append(borrowingHandlers(onLabel, closeWithRemnant), grains.On(finishing(keepRemnant)),
 		grains.On(linkAlias), grains.On(renewAlias), grains.On(eraseAlias))
 }
 

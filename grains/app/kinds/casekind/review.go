@@ -61,6 +61,18 @@ func markReview(t *grains.Turn, f *pb.Flag, l *pb.Label) {
 	t.Send(review.Grain(f.Review), &pb.MarkReview{Fraud: l.Value, Time: l.Time})
 }
 
+// labelOrLate is [labelOrClaim] from version 6 on. It also passes on a label that loses by its time, which may
+// contradict a reviewer. A backfill repeats the labels that preceded the verdict, and those are no news.
+func labelOrLate(t *grains.Turn, s *pb.Case, e *pb.Label) error {
+	if resolves(s.Flag, e) && !e.Imported && !plan.IsClaim(e) {
+		latest := currentValue(s, e.Id, e.Name)
+		if !plan.Replaces(e, latest) && e.Value != latest.Value && (e.Publish || e.Arrived > latest.Arrived) {
+			t.Send(review.Grain(s.Flag.Review), &pb.MarkReview{Fraud: e.Value, Time: e.Time, Late: true})
+		}
+	}
+	return labelOrClaim(t, s, e)
+}
+
 // followFailure closes the review of a payment that has failed, and opens it again if that is corrected.
 func followFailure(t *grains.Turn, s *pb.Case) {
 	f := s.Flag

@@ -112,7 +112,9 @@ type ExplainDecisionResponse struct {
 	// When the event was retracted, if it was. It then counts in no feature, training set or backtest.
 	RetractTime *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=retract_time,json=retractTime,proto3" json:"retract_time,omitempty"`
 	// Each change of a label's value or amount, oldest first. It has up to 32 for a label, or 256 with amounts.
-	Timeline      []*GivenLabel `protobuf:"bytes,12,rep,name=timeline,proto3" json:"timeline,omitempty"`
+	Timeline []*GivenLabel `protobuf:"bytes,12,rep,name=timeline,proto3" json:"timeline,omitempty"`
+	// The verdicts on the event's case in the review queue, oldest first.
+	Verdicts      []*GivenVerdict `protobuf:"bytes,13,rep,name=verdicts,proto3" json:"verdicts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -231,6 +233,95 @@ func (x *ExplainDecisionResponse) GetTimeline() []*GivenLabel {
 	return nil
 }
 
+func (x *ExplainDecisionResponse) GetVerdicts() []*GivenVerdict {
+	if x != nil {
+		return x.Verdicts
+	}
+	return nil
+}
+
+// GivenVerdict is a reviewer's verdict on a case, or its dismissal. A case keeps the latest 100.
+type GivenVerdict struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// "fraud", "genuine" or "dismissed".
+	Verdict string `protobuf:"bytes,1,opt,name=verdict,proto3" json:"verdict,omitempty"`
+	// Its event time, which its label also has.
+	Time *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=time,proto3" json:"time,omitempty"`
+	// The principal that gave it, or "anonymous" without authentication.
+	Reviewer string `protobuf:"bytes,3,opt,name=reviewer,proto3" json:"reviewer,omitempty"`
+	// The reviewer's name at the OIDC provider at that time, if known.
+	ReviewerName string `protobuf:"bytes,4,opt,name=reviewer_name,json=reviewerName,proto3" json:"reviewer_name,omitempty"`
+	// The reviewer's note.
+	Note          string `protobuf:"bytes,5,opt,name=note,proto3" json:"note,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GivenVerdict) Reset() {
+	*x = GivenVerdict{}
+	mi := &file_granary_app_v1_explain_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GivenVerdict) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GivenVerdict) ProtoMessage() {}
+
+func (x *GivenVerdict) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_explain_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GivenVerdict.ProtoReflect.Descriptor instead.
+func (*GivenVerdict) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_explain_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *GivenVerdict) GetVerdict() string {
+	if x != nil {
+		return x.Verdict
+	}
+	return ""
+}
+
+func (x *GivenVerdict) GetTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Time
+	}
+	return nil
+}
+
+func (x *GivenVerdict) GetReviewer() string {
+	if x != nil {
+		return x.Reviewer
+	}
+	return ""
+}
+
+func (x *GivenVerdict) GetReviewerName() string {
+	if x != nil {
+		return x.ReviewerName
+	}
+	return ""
+}
+
+func (x *GivenVerdict) GetNote() string {
+	if x != nil {
+		return x.Note
+	}
+	return ""
+}
+
 // GivenLabel is the value of a label for one event.
 type GivenLabel struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -250,7 +341,7 @@ type GivenLabel struct {
 
 func (x *GivenLabel) Reset() {
 	*x = GivenLabel{}
-	mi := &file_granary_app_v1_explain_proto_msgTypes[2]
+	mi := &file_granary_app_v1_explain_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -262,7 +353,7 @@ func (x *GivenLabel) String() string {
 func (*GivenLabel) ProtoMessage() {}
 
 func (x *GivenLabel) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_explain_proto_msgTypes[2]
+	mi := &file_granary_app_v1_explain_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -275,7 +366,7 @@ func (x *GivenLabel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GivenLabel.ProtoReflect.Descriptor instead.
 func (*GivenLabel) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_explain_proto_rawDescGZIP(), []int{2}
+	return file_granary_app_v1_explain_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *GivenLabel) GetName() string {
@@ -321,7 +412,7 @@ const file_granary_app_v1_explain_proto_rawDesc = "" +
 	"\x16ExplainDecisionRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x14\n" +
 	"\x05event\x18\x02 \x01(\tR\x05event\x12\x0e\n" +
-	"\x02id\x18\x03 \x01(\tR\x02id\"\xa4\x04\n" +
+	"\x02id\x18\x03 \x01(\tR\x02id\"\xde\x04\n" +
 	"\x17ExplainDecisionResponse\x12\x14\n" +
 	"\x05event\x18\x01 \x01(\tR\x05event\x12\x12\n" +
 	"\x04json\x18\x02 \x01(\tR\x04json\x12.\n" +
@@ -336,7 +427,14 @@ const file_granary_app_v1_explain_proto_rawDesc = "" +
 	"\aranking\x18\n" +
 	" \x01(\v2\x17.granary.app.v1.RankingR\aranking\x12=\n" +
 	"\fretract_time\x18\v \x01(\v2\x1a.google.protobuf.TimestampR\vretractTime\x126\n" +
-	"\btimeline\x18\f \x03(\v2\x1a.granary.app.v1.GivenLabelR\btimeline\"\xa2\x01\n" +
+	"\btimeline\x18\f \x03(\v2\x1a.granary.app.v1.GivenLabelR\btimeline\x128\n" +
+	"\bverdicts\x18\r \x03(\v2\x1c.granary.app.v1.GivenVerdictR\bverdicts\"\xad\x01\n" +
+	"\fGivenVerdict\x12\x18\n" +
+	"\averdict\x18\x01 \x01(\tR\averdict\x12.\n" +
+	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x1a\n" +
+	"\breviewer\x18\x03 \x01(\tR\breviewer\x12#\n" +
+	"\rreviewer_name\x18\x04 \x01(\tR\freviewerName\x12\x12\n" +
+	"\x04note\x18\x05 \x01(\tR\x04note\"\xa2\x01\n" +
 	"\n" +
 	"GivenLabel\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
@@ -358,31 +456,34 @@ func file_granary_app_v1_explain_proto_rawDescGZIP() []byte {
 	return file_granary_app_v1_explain_proto_rawDescData
 }
 
-var file_granary_app_v1_explain_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
+var file_granary_app_v1_explain_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
 var file_granary_app_v1_explain_proto_goTypes = []any{
 	(*ExplainDecisionRequest)(nil),  // 0: granary.app.v1.ExplainDecisionRequest
 	(*ExplainDecisionResponse)(nil), // 1: granary.app.v1.ExplainDecisionResponse
-	(*GivenLabel)(nil),              // 2: granary.app.v1.GivenLabel
-	(*timestamppb.Timestamp)(nil),   // 3: google.protobuf.Timestamp
-	(*Decision)(nil),                // 4: granary.app.v1.Decision
-	(*RuleSpec)(nil),                // 5: granary.app.v1.RuleSpec
-	(*Ranking)(nil),                 // 6: granary.app.v1.Ranking
+	(*GivenVerdict)(nil),            // 2: granary.app.v1.GivenVerdict
+	(*GivenLabel)(nil),              // 3: granary.app.v1.GivenLabel
+	(*timestamppb.Timestamp)(nil),   // 4: google.protobuf.Timestamp
+	(*Decision)(nil),                // 5: granary.app.v1.Decision
+	(*RuleSpec)(nil),                // 6: granary.app.v1.RuleSpec
+	(*Ranking)(nil),                 // 7: granary.app.v1.Ranking
 }
 var file_granary_app_v1_explain_proto_depIdxs = []int32{
-	3, // 0: granary.app.v1.ExplainDecisionResponse.time:type_name -> google.protobuf.Timestamp
-	3, // 1: granary.app.v1.ExplainDecisionResponse.arrive_time:type_name -> google.protobuf.Timestamp
-	4, // 2: granary.app.v1.ExplainDecisionResponse.decision:type_name -> granary.app.v1.Decision
-	5, // 3: granary.app.v1.ExplainDecisionResponse.rules:type_name -> granary.app.v1.RuleSpec
-	2, // 4: granary.app.v1.ExplainDecisionResponse.labels:type_name -> granary.app.v1.GivenLabel
-	6, // 5: granary.app.v1.ExplainDecisionResponse.ranking:type_name -> granary.app.v1.Ranking
-	3, // 6: granary.app.v1.ExplainDecisionResponse.retract_time:type_name -> google.protobuf.Timestamp
-	2, // 7: granary.app.v1.ExplainDecisionResponse.timeline:type_name -> granary.app.v1.GivenLabel
-	3, // 8: granary.app.v1.GivenLabel.time:type_name -> google.protobuf.Timestamp
-	9, // [9:9] is the sub-list for method output_type
-	9, // [9:9] is the sub-list for method input_type
-	9, // [9:9] is the sub-list for extension type_name
-	9, // [9:9] is the sub-list for extension extendee
-	0, // [0:9] is the sub-list for field type_name
+	4,  // 0: granary.app.v1.ExplainDecisionResponse.time:type_name -> google.protobuf.Timestamp
+	4,  // 1: granary.app.v1.ExplainDecisionResponse.arrive_time:type_name -> google.protobuf.Timestamp
+	5,  // 2: granary.app.v1.ExplainDecisionResponse.decision:type_name -> granary.app.v1.Decision
+	6,  // 3: granary.app.v1.ExplainDecisionResponse.rules:type_name -> granary.app.v1.RuleSpec
+	3,  // 4: granary.app.v1.ExplainDecisionResponse.labels:type_name -> granary.app.v1.GivenLabel
+	7,  // 5: granary.app.v1.ExplainDecisionResponse.ranking:type_name -> granary.app.v1.Ranking
+	4,  // 6: granary.app.v1.ExplainDecisionResponse.retract_time:type_name -> google.protobuf.Timestamp
+	3,  // 7: granary.app.v1.ExplainDecisionResponse.timeline:type_name -> granary.app.v1.GivenLabel
+	2,  // 8: granary.app.v1.ExplainDecisionResponse.verdicts:type_name -> granary.app.v1.GivenVerdict
+	4,  // 9: granary.app.v1.GivenVerdict.time:type_name -> google.protobuf.Timestamp
+	4,  // 10: granary.app.v1.GivenLabel.time:type_name -> google.protobuf.Timestamp
+	11, // [11:11] is the sub-list for method output_type
+	11, // [11:11] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_granary_app_v1_explain_proto_init() }
@@ -393,14 +494,14 @@ func file_granary_app_v1_explain_proto_init() {
 	file_granary_app_v1_decision_proto_init()
 	file_granary_app_v1_rank_proto_init()
 	file_granary_app_v1_spec_proto_init()
-	file_granary_app_v1_explain_proto_msgTypes[2].OneofWrappers = []any{}
+	file_granary_app_v1_explain_proto_msgTypes[3].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_app_v1_explain_proto_rawDesc), len(file_granary_app_v1_explain_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   3,
+			NumMessages:   4,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

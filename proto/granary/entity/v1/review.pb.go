@@ -29,8 +29,12 @@ type Review struct {
 	Opened *OpenReview `protobuf:"bytes,1,opt,name=opened,proto3" json:"opened,omitempty"`
 	// The mark that counts. Unset while the case is open.
 	Mark *MarkReview `protobuf:"bytes,2,opt,name=mark,proto3" json:"mark,omitempty"`
-	// The journal time at which its value or reviewer was set.
-	Marked        int64 `protobuf:"varint,3,opt,name=marked,proto3" json:"marked,omitempty"`
+	// The journal time at which its value, reviewer or contradiction was set. It is also the revision of the case.
+	Marked int64 `protobuf:"varint,3,opt,name=marked,proto3" json:"marked,omitempty"`
+	// The verdicts, dismissals and labels in order of arrival, each once. Empty until version 3 has handled one.
+	History []*MarkReview `protobuf:"bytes,4,rep,name=history,proto3" json:"history,omitempty"`
+	// A label that contradicts the reviewer's mark, but has an earlier time. The case is open while this is set.
+	Contradiction *MarkReview `protobuf:"bytes,5,opt,name=contradiction,proto3" json:"contradiction,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -84,6 +88,20 @@ func (x *Review) GetMarked() int64 {
 		return x.Marked
 	}
 	return 0
+}
+
+func (x *Review) GetHistory() []*MarkReview {
+	if x != nil {
+		return x.History
+	}
+	return nil
+}
+
+func (x *Review) GetContradiction() *MarkReview {
+	if x != nil {
+		return x.Contradiction
+	}
+	return nil
 }
 
 // OpenReview is the first event of a review. It has either a payment or an event.
@@ -186,7 +204,11 @@ type MarkReview struct {
 	// A reviewer closes the review without a label. Any label replaces this mark.
 	Dismissed bool `protobuf:"varint,7,opt,name=dismissed,proto3" json:"dismissed,omitempty"`
 	// The payment has failed. This mark has no time, and closes only an open review. Any other mark replaces it.
-	Failed        bool `protobuf:"varint,8,opt,name=failed,proto3" json:"failed,omitempty"`
+	Failed bool `protobuf:"varint,8,opt,name=failed,proto3" json:"failed,omitempty"`
+	// The label has lost to one with a later time, so it can only contradict a reviewer's mark.
+	Late bool `protobuf:"varint,9,opt,name=late,proto3" json:"late,omitempty"`
+	// The turn that stored this verdict has sent its label.
+	Labelled      bool `protobuf:"varint,10,opt,name=labelled,proto3" json:"labelled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -277,6 +299,75 @@ func (x *MarkReview) GetFailed() bool {
 	return false
 }
 
+func (x *MarkReview) GetLate() bool {
+	if x != nil {
+		return x.Late
+	}
+	return false
+}
+
+func (x *MarkReview) GetLabelled() bool {
+	if x != nil {
+		return x.Labelled
+	}
+	return false
+}
+
+// GiveVerdict is a reviewer's verdict or dismissal. One turn checks it, stores it and sends its label.
+type GiveVerdict struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The verdict. For an account's case, it has only the mark.
+	Verdict *ResolveReview `protobuf:"bytes,1,opt,name=verdict,proto3" json:"verdict,omitempty"`
+	// If set, the verdict is rejected unless the case's marked has this value.
+	Seen          *int64 `protobuf:"varint,2,opt,name=seen,proto3,oneof" json:"seen,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GiveVerdict) Reset() {
+	*x = GiveVerdict{}
+	mi := &file_granary_entity_v1_review_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GiveVerdict) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GiveVerdict) ProtoMessage() {}
+
+func (x *GiveVerdict) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_review_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GiveVerdict.ProtoReflect.Descriptor instead.
+func (*GiveVerdict) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_review_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *GiveVerdict) GetVerdict() *ResolveReview {
+	if x != nil {
+		return x.Verdict
+	}
+	return nil
+}
+
+func (x *GiveVerdict) GetSeen() int64 {
+	if x != nil && x.Seen != nil {
+		return *x.Seen
+	}
+	return 0
+}
+
 // ResolveReview is a reviewer's verdict on an app's event. One turn stores it, publishes it and sends its label.
 type ResolveReview struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -294,7 +385,7 @@ type ResolveReview struct {
 
 func (x *ResolveReview) Reset() {
 	*x = ResolveReview{}
-	mi := &file_granary_entity_v1_review_proto_msgTypes[3]
+	mi := &file_granary_entity_v1_review_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -306,7 +397,7 @@ func (x *ResolveReview) String() string {
 func (*ResolveReview) ProtoMessage() {}
 
 func (x *ResolveReview) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_review_proto_msgTypes[3]
+	mi := &file_granary_entity_v1_review_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -319,7 +410,7 @@ func (x *ResolveReview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolveReview.ProtoReflect.Descriptor instead.
 func (*ResolveReview) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_review_proto_rawDescGZIP(), []int{3}
+	return file_granary_entity_v1_review_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *ResolveReview) GetMark() *MarkReview {
@@ -361,7 +452,7 @@ type RemoveReview struct {
 
 func (x *RemoveReview) Reset() {
 	*x = RemoveReview{}
-	mi := &file_granary_entity_v1_review_proto_msgTypes[4]
+	mi := &file_granary_entity_v1_review_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -373,7 +464,7 @@ func (x *RemoveReview) String() string {
 func (*RemoveReview) ProtoMessage() {}
 
 func (x *RemoveReview) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_review_proto_msgTypes[4]
+	mi := &file_granary_entity_v1_review_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -386,7 +477,7 @@ func (x *RemoveReview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReview.ProtoReflect.Descriptor instead.
 func (*RemoveReview) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_review_proto_rawDescGZIP(), []int{4}
+	return file_granary_entity_v1_review_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *RemoveReview) GetReopen() bool {
@@ -400,18 +491,20 @@ var File_granary_entity_v1_review_proto protoreflect.FileDescriptor
 
 const file_granary_entity_v1_review_proto_rawDesc = "" +
 	"\n" +
-	"\x1egranary/entity/v1/review.proto\x12\x11granary.entity.v1\x1a granary/account/v1/account.proto\x1a granary/entity/v1/decision.proto\x1a\x1egranary/entity/v1/entity.proto\"\x8a\x01\n" +
+	"\x1egranary/entity/v1/review.proto\x12\x11granary.entity.v1\x1a granary/account/v1/account.proto\x1a granary/entity/v1/decision.proto\x1a\x1egranary/entity/v1/entity.proto\"\x88\x02\n" +
 	"\x06Review\x125\n" +
 	"\x06opened\x18\x01 \x01(\v2\x1d.granary.entity.v1.OpenReviewR\x06opened\x121\n" +
 	"\x04mark\x18\x02 \x01(\v2\x1d.granary.entity.v1.MarkReviewR\x04mark\x12\x16\n" +
-	"\x06marked\x18\x03 \x01(\x03R\x06marked\"\xc0\x01\n" +
+	"\x06marked\x18\x03 \x01(\x03R\x06marked\x127\n" +
+	"\ahistory\x18\x04 \x03(\v2\x1d.granary.entity.v1.MarkReviewR\ahistory\x12C\n" +
+	"\rcontradiction\x18\x05 \x01(\v2\x1d.granary.entity.v1.MarkReviewR\rcontradiction\"\xc0\x01\n" +
 	"\n" +
 	"OpenReview\x125\n" +
 	"\apayment\x18\x01 \x01(\v2\x1b.granary.account.v1.DecidedR\apayment\x12\x18\n" +
 	"\acharged\x18\x02 \x01(\bR\acharged\x12\x1a\n" +
 	"\bfeatures\x18\x03 \x03(\x02R\bfeatures\x12-\n" +
 	"\x05event\x18\x04 \x01(\v2\x17.granary.entity.v1.OpenR\x05event\x12\x16\n" +
-	"\x06repeat\x18\x05 \x01(\bR\x06repeat\"\xdd\x01\n" +
+	"\x06repeat\x18\x05 \x01(\bR\x06repeat\"\x8d\x02\n" +
 	"\n" +
 	"MarkReview\x12\x14\n" +
 	"\x05fraud\x18\x01 \x01(\bR\x05fraud\x12\x12\n" +
@@ -421,7 +514,14 @@ const file_granary_entity_v1_review_proto_rawDesc = "" +
 	"\breplaces\x18\x05 \x01(\x03R\breplaces\x12#\n" +
 	"\rreviewer_name\x18\x06 \x01(\tR\freviewerName\x12\x1c\n" +
 	"\tdismissed\x18\a \x01(\bR\tdismissed\x12\x16\n" +
-	"\x06failed\x18\b \x01(\bR\x06failed\"\x9e\x01\n" +
+	"\x06failed\x18\b \x01(\bR\x06failed\x12\x12\n" +
+	"\x04late\x18\t \x01(\bR\x04late\x12\x1a\n" +
+	"\blabelled\x18\n" +
+	" \x01(\bR\blabelled\"k\n" +
+	"\vGiveVerdict\x12:\n" +
+	"\averdict\x18\x01 \x01(\v2 .granary.entity.v1.ResolveReviewR\averdict\x12\x17\n" +
+	"\x04seen\x18\x02 \x01(\x03H\x00R\x04seen\x88\x01\x01B\a\n" +
+	"\x05_seen\"\x9e\x01\n" +
 	"\rResolveReview\x121\n" +
 	"\x04mark\x18\x01 \x01(\v2\x1d.granary.entity.v1.MarkReviewR\x04mark\x12\x14\n" +
 	"\x05label\x18\x02 \x01(\tR\x05label\x12.\n" +
@@ -442,29 +542,33 @@ func file_granary_entity_v1_review_proto_rawDescGZIP() []byte {
 	return file_granary_entity_v1_review_proto_rawDescData
 }
 
-var file_granary_entity_v1_review_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_granary_entity_v1_review_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_granary_entity_v1_review_proto_goTypes = []any{
 	(*Review)(nil),        // 0: granary.entity.v1.Review
 	(*OpenReview)(nil),    // 1: granary.entity.v1.OpenReview
 	(*MarkReview)(nil),    // 2: granary.entity.v1.MarkReview
-	(*ResolveReview)(nil), // 3: granary.entity.v1.ResolveReview
-	(*RemoveReview)(nil),  // 4: granary.entity.v1.RemoveReview
-	(*v1.Decided)(nil),    // 5: granary.account.v1.Decided
-	(*Open)(nil),          // 6: granary.entity.v1.Open
-	(*Event)(nil),         // 7: granary.entity.v1.Event
+	(*GiveVerdict)(nil),   // 3: granary.entity.v1.GiveVerdict
+	(*ResolveReview)(nil), // 4: granary.entity.v1.ResolveReview
+	(*RemoveReview)(nil),  // 5: granary.entity.v1.RemoveReview
+	(*v1.Decided)(nil),    // 6: granary.account.v1.Decided
+	(*Open)(nil),          // 7: granary.entity.v1.Open
+	(*Event)(nil),         // 8: granary.entity.v1.Event
 }
 var file_granary_entity_v1_review_proto_depIdxs = []int32{
 	1, // 0: granary.entity.v1.Review.opened:type_name -> granary.entity.v1.OpenReview
 	2, // 1: granary.entity.v1.Review.mark:type_name -> granary.entity.v1.MarkReview
-	5, // 2: granary.entity.v1.OpenReview.payment:type_name -> granary.account.v1.Decided
-	6, // 3: granary.entity.v1.OpenReview.event:type_name -> granary.entity.v1.Open
-	2, // 4: granary.entity.v1.ResolveReview.mark:type_name -> granary.entity.v1.MarkReview
-	7, // 5: granary.entity.v1.ResolveReview.event:type_name -> granary.entity.v1.Event
-	6, // [6:6] is the sub-list for method output_type
-	6, // [6:6] is the sub-list for method input_type
-	6, // [6:6] is the sub-list for extension type_name
-	6, // [6:6] is the sub-list for extension extendee
-	0, // [0:6] is the sub-list for field type_name
+	2, // 2: granary.entity.v1.Review.history:type_name -> granary.entity.v1.MarkReview
+	2, // 3: granary.entity.v1.Review.contradiction:type_name -> granary.entity.v1.MarkReview
+	6, // 4: granary.entity.v1.OpenReview.payment:type_name -> granary.account.v1.Decided
+	7, // 5: granary.entity.v1.OpenReview.event:type_name -> granary.entity.v1.Open
+	4, // 6: granary.entity.v1.GiveVerdict.verdict:type_name -> granary.entity.v1.ResolveReview
+	2, // 7: granary.entity.v1.ResolveReview.mark:type_name -> granary.entity.v1.MarkReview
+	8, // 8: granary.entity.v1.ResolveReview.event:type_name -> granary.entity.v1.Event
+	9, // [9:9] is the sub-list for method output_type
+	9, // [9:9] is the sub-list for method input_type
+	9, // [9:9] is the sub-list for extension type_name
+	9, // [9:9] is the sub-list for extension extendee
+	0, // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_granary_entity_v1_review_proto_init() }
@@ -474,13 +578,14 @@ func file_granary_entity_v1_review_proto_init() {
 	}
 	file_granary_entity_v1_decision_proto_init()
 	file_granary_entity_v1_entity_proto_init()
+	file_granary_entity_v1_review_proto_msgTypes[3].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_entity_v1_review_proto_rawDesc), len(file_granary_entity_v1_review_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   5,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -46,6 +46,28 @@ func (m *Review) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Contradiction != nil {
+		size, err := m.Contradiction.MarshalToSizedBufferVT(dAtA[:i])
+		if err != nil {
+			return 0, err
+		}
+		i -= size
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(size))
+		i--
+		dAtA[i] = 0x2a
+	}
+	if len(m.History) > 0 {
+		for iNdEx := len(m.History) - 1; iNdEx >= 0; iNdEx-- {
+			size, err := m.History[iNdEx].MarshalToSizedBufferVT(dAtA[:i])
+			if err != nil {
+				return 0, err
+			}
+			i -= size
+			i = protohelpers.EncodeVarint(dAtA, i, uint64(size))
+			i--
+			dAtA[i] = 0x22
+		}
+	}
 	if m.Marked != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Marked))
 		i--
@@ -169,6 +191,18 @@ func (m *MarkReview) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Labelled {
+		i--
+		dAtA[i] = 1
+		i--
+		dAtA[i] = 0x50
+	}
+	if m.Late {
+		i--
+		dAtA[i] = 1
+		i--
+		dAtA[i] = 0x48
+	}
 	if m.Failed {
 		i--
 		dAtA[i] = 1
@@ -217,6 +251,49 @@ func (m *MarkReview) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		dAtA[i] = 1
 		i--
 		dAtA[i] = 0x8
+	}
+	return len(dAtA) - i, nil
+}
+
+func (m *GiveVerdict) MarshalVT() (dAtA []byte, err error) {
+	if m == nil {
+		return nil, nil
+	}
+	size := m.SizeVT()
+	dAtA = make([]byte, size)
+	n, err := m.MarshalToSizedBufferVT(dAtA[:size])
+	if err != nil {
+		return nil, err
+	}
+	return dAtA[:n], nil
+}
+
+func (m *GiveVerdict) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
+	if m == nil {
+		return 0, nil
+	}
+	i := len(dAtA)
+	_ = i
+	var l int
+	_ = l
+	if m.unknownFields != nil {
+		i -= len(m.unknownFields)
+		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.Seen != nil {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(*m.Seen))
+		i--
+		dAtA[i] = 0x10
+	}
+	if m.Verdict != nil {
+		size, err := m.Verdict.MarshalToSizedBufferVT(dAtA[:i])
+		if err != nil {
+			return 0, err
+		}
+		i -= size
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(size))
+		i--
+		dAtA[i] = 0xa
 	}
 	return len(dAtA) - i, nil
 }
@@ -334,6 +411,16 @@ func (m *Review) SizeVT() (n int) {
 	if m.Marked != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.Marked))
 	}
+	if len(m.History) > 0 {
+		for _, e := range m.History {
+			l = e.SizeVT()
+			n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+		}
+	}
+	if m.Contradiction != nil {
+		l = m.Contradiction.SizeVT()
+		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -397,6 +484,29 @@ func (m *MarkReview) SizeVT() (n int) {
 	}
 	if m.Failed {
 		n += 2
+	}
+	if m.Late {
+		n += 2
+	}
+	if m.Labelled {
+		n += 2
+	}
+	n += len(m.unknownFields)
+	return n
+}
+
+func (m *GiveVerdict) SizeVT() (n int) {
+	if m == nil {
+		return 0
+	}
+	var l int
+	_ = l
+	if m.Verdict != nil {
+		l = m.Verdict.SizeVT()
+		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if m.Seen != nil {
+		n += 1 + protohelpers.SizeOfVarint(uint64(*m.Seen))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -480,6 +590,28 @@ func (m *Review) UnmarshalVT(dAtA []byte) (err error) {
 			if m.Marked, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Marked"); err != nil {
 				return err
 			}
+		case 4:
+			var postIndex int
+			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "History"); err != nil {
+				return err
+			}
+			m.History = append(m.History, &MarkReview{})
+			if err := m.History[len(m.History)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
+		case 5:
+			var postIndex int
+			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Contradiction"); err != nil {
+				return err
+			}
+			if m.Contradiction == nil {
+				m.Contradiction = &MarkReview{}
+			}
+			if err := m.Contradiction.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -643,6 +775,65 @@ func (m *MarkReview) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			v = int(varint)
 			m.Failed = bool(v != 0)
+		case 9:
+			var v int
+			var varint uint64
+			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Late"); err != nil {
+				return err
+			}
+			v = int(varint)
+			m.Late = bool(v != 0)
+		case 10:
+			var v int
+			var varint uint64
+			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Labelled"); err != nil {
+				return err
+			}
+			v = int(varint)
+			m.Labelled = bool(v != 0)
+		default:
+			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
+				return err
+			}
+		}
+	}
+
+	if iNdEx > l {
+		return io.ErrUnexpectedEOF
+	}
+	return nil
+}
+func (m *GiveVerdict) UnmarshalVT(dAtA []byte) (err error) {
+	l := len(dAtA)
+	iNdEx := 0
+	for iNdEx < l {
+		preIndex := iNdEx
+		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "GiveVerdict")
+		if err != nil {
+			return err
+		}
+		iNdEx = next
+		switch fieldNum {
+		case 1:
+			var postIndex int
+			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Verdict"); err != nil {
+				return err
+			}
+			if m.Verdict == nil {
+				m.Verdict = &ResolveReview{}
+			}
+			if err := m.Verdict.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
+		case 2:
+			var v int64
+			var varint uint64
+			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Seen"); err != nil {
+				return err
+			}
+			v = int64(varint)
+			m.Seen = &v
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -747,6 +938,8 @@ func (m *Review) UnmarshalVTUnsafe(data []byte) error { return m.UnmarshalVT(dat
 func (m *OpenReview) UnmarshalVTUnsafe(data []byte) error { return m.UnmarshalVT(data) }
 
 func (m *MarkReview) UnmarshalVTUnsafe(data []byte) error { return m.UnmarshalVT(data) }
+
+func (m *GiveVerdict) UnmarshalVTUnsafe(data []byte) error { return m.UnmarshalVT(data) }
 
 func (m *ResolveReview) UnmarshalVTUnsafe(data []byte) error { return m.UnmarshalVT(data) }
 

@@ -31,7 +31,7 @@ type State int32
 const (
 	// In a filter, any state.
 	State_STATE_UNSPECIFIED State = 0
-	// Neither marked nor labelled.
+	// Neither marked nor labelled, or a label contradicts its verdict.
 	State_STATE_OPEN State = 1
 	// The label is true.
 	State_STATE_FRAUD State = 2
@@ -189,7 +189,11 @@ type Case struct {
 	// What the app's active version lists under show.
 	Shown []*Shown `protobuf:"bytes,19,rep,name=shown,proto3" json:"shown,omitempty"`
 	// The reviewer's name at the OIDC provider at that time, if known. It is for display, and may not be unique.
-	ReviewerName  string `protobuf:"bytes,20,opt,name=reviewer_name,json=reviewerName,proto3" json:"reviewer_name,omitempty"`
+	ReviewerName string `protobuf:"bytes,20,opt,name=reviewer_name,json=reviewerName,proto3" json:"reviewer_name,omitempty"`
+	// An opaque number that changes with the state, the reviewer and the note. MarkCase takes it.
+	Revision int64 `protobuf:"varint,21,opt,name=revision,proto3" json:"revision,omitempty"`
+	// Set if the case is open again because of a label.
+	Contradiction *Contradiction `protobuf:"bytes,22,opt,name=contradiction,proto3" json:"contradiction,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -364,6 +368,76 @@ func (x *Case) GetReviewerName() string {
 	return ""
 }
 
+func (x *Case) GetRevision() int64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+func (x *Case) GetContradiction() *Contradiction {
+	if x != nil {
+		return x.Contradiction
+	}
+	return nil
+}
+
+// Contradiction is a label that says the opposite of a verdict. It arrived later but is dated earlier, so the verdict's
+// label counts until a reviewer marks the case again.
+type Contradiction struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The verdict.
+	Verdict *v1.GivenVerdict `protobuf:"bytes,1,opt,name=verdict,proto3" json:"verdict,omitempty"`
+	// The event time of the label.
+	LabelTime     *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=label_time,json=labelTime,proto3" json:"label_time,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Contradiction) Reset() {
+	*x = Contradiction{}
+	mi := &file_granary_review_v1_review_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Contradiction) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Contradiction) ProtoMessage() {}
+
+func (x *Contradiction) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_review_v1_review_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Contradiction.ProtoReflect.Descriptor instead.
+func (*Contradiction) Descriptor() ([]byte, []int) {
+	return file_granary_review_v1_review_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Contradiction) GetVerdict() *v1.GivenVerdict {
+	if x != nil {
+		return x.Verdict
+	}
+	return nil
+}
+
+func (x *Contradiction) GetLabelTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.LabelTime
+	}
+	return nil
+}
+
 // Shown is a field, feature or derived value as it was at the decision.
 type Shown struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -377,7 +451,7 @@ type Shown struct {
 
 func (x *Shown) Reset() {
 	*x = Shown{}
-	mi := &file_granary_review_v1_review_proto_msgTypes[1]
+	mi := &file_granary_review_v1_review_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -389,7 +463,7 @@ func (x *Shown) String() string {
 func (*Shown) ProtoMessage() {}
 
 func (x *Shown) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_review_v1_review_proto_msgTypes[1]
+	mi := &file_granary_review_v1_review_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -402,7 +476,7 @@ func (x *Shown) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shown.ProtoReflect.Descriptor instead.
 func (*Shown) Descriptor() ([]byte, []int) {
-	return file_granary_review_v1_review_proto_rawDescGZIP(), []int{1}
+	return file_granary_review_v1_review_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Shown) GetName() string {
@@ -442,7 +516,7 @@ type Total struct {
 
 func (x *Total) Reset() {
 	*x = Total{}
-	mi := &file_granary_review_v1_review_proto_msgTypes[2]
+	mi := &file_granary_review_v1_review_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -454,7 +528,7 @@ func (x *Total) String() string {
 func (*Total) ProtoMessage() {}
 
 func (x *Total) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_review_v1_review_proto_msgTypes[2]
+	mi := &file_granary_review_v1_review_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -467,7 +541,7 @@ func (x *Total) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Total.ProtoReflect.Descriptor instead.
 func (*Total) Descriptor() ([]byte, []int) {
-	return file_granary_review_v1_review_proto_rawDescGZIP(), []int{2}
+	return file_granary_review_v1_review_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Total) GetSource() string {
@@ -532,7 +606,7 @@ type Entity struct {
 
 func (x *Entity) Reset() {
 	*x = Entity{}
-	mi := &file_granary_review_v1_review_proto_msgTypes[3]
+	mi := &file_granary_review_v1_review_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -544,7 +618,7 @@ func (x *Entity) String() string {
 func (*Entity) ProtoMessage() {}
 
 func (x *Entity) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_review_v1_review_proto_msgTypes[3]
+	mi := &file_granary_review_v1_review_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -557,7 +631,7 @@ func (x *Entity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entity.ProtoReflect.Descriptor instead.
 func (*Entity) Descriptor() ([]byte, []int) {
-	return file_granary_review_v1_review_proto_rawDescGZIP(), []int{3}
+	return file_granary_review_v1_review_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Entity) GetName() string {
@@ -598,14 +672,16 @@ type ListCasesRequest struct {
 	// Starts with the smallest value or the oldest case.
 	Ascending bool `protobuf:"varint,10,opt,name=ascending,proto3" json:"ascending,omitempty"`
 	// Asks for the totals.
-	Totals        bool `protobuf:"varint,11,opt,name=totals,proto3" json:"totals,omitempty"`
+	Totals bool `protobuf:"varint,11,opt,name=totals,proto3" json:"totals,omitempty"`
+	// Up to 100 names. If set, the response has those of these cases that exist, and the other fields are ignored.
+	Names         []string `protobuf:"bytes,12,rep,name=names,proto3" json:"names,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListCasesRequest) Reset() {
 	*x = ListCasesRequest{}
-	mi := &file_granary_review_v1_review_proto_msgTypes[4]
+	mi := &file_granary_review_v1_review_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -617,7 +693,7 @@ func (x *ListCasesRequest) String() string {
 func (*ListCasesRequest) ProtoMessage() {}
 
 func (x *ListCasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_review_v1_review_proto_msgTypes[4]
+	mi := &file_granary_review_v1_review_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -630,7 +706,7 @@ func (x *ListCasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCasesRequest.ProtoReflect.Descriptor instead.
 func (*ListCasesRequest) Descriptor() ([]byte, []int) {
-	return file_granary_review_v1_review_proto_rawDescGZIP(), []int{4}
+	return file_granary_review_v1_review_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ListCasesRequest) GetSource() string {
@@ -710,6 +786,13 @@ func (x *ListCasesRequest) GetTotals() bool {
 	return false
 }
 
+func (x *ListCasesRequest) GetNames() []string {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
 // ListCasesResponse is the response of ListCases.
 type ListCasesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -727,7 +810,7 @@ type ListCasesResponse struct {
 
 func (x *ListCasesResponse) Reset() {
 	*x = ListCasesResponse{}
-	mi := &file_granary_review_v1_review_proto_msgTypes[5]
+	mi := &file_granary_review_v1_review_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -739,7 +822,7 @@ func (x *ListCasesResponse) String() string {
 func (*ListCasesResponse) ProtoMessage() {}
 
 func (x *ListCasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_review_v1_review_proto_msgTypes[5]
+	mi := &file_granary_review_v1_review_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -752,7 +835,7 @@ func (x *ListCasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCasesResponse.ProtoReflect.Descriptor instead.
 func (*ListCasesResponse) Descriptor() ([]byte, []int) {
-	return file_granary_review_v1_review_proto_rawDescGZIP(), []int{5}
+	return file_granary_review_v1_review_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ListCasesResponse) GetCases() []*Case {
@@ -797,7 +880,7 @@ type GetCaseRequest struct {
 
 func (x *GetCaseRequest) Reset() {
 	*x = GetCaseRequest{}
-	mi := &file_granary_review_v1_review_proto_msgTypes[6]
+	mi := &file_granary_review_v1_review_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -809,7 +892,7 @@ func (x *GetCaseRequest) String() string {
 func (*GetCaseRequest) ProtoMessage() {}
 
 func (x *GetCaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_review_v1_review_proto_msgTypes[6]
+	mi := &file_granary_review_v1_review_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -822,7 +905,7 @@ func (x *GetCaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCaseRequest.ProtoReflect.Descriptor instead.
 func (*GetCaseRequest) Descriptor() ([]byte, []int) {
-	return file_granary_review_v1_review_proto_rawDescGZIP(), []int{6}
+	return file_granary_review_v1_review_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *GetCaseRequest) GetName() string {
@@ -854,15 +937,18 @@ type GetCaseResponse struct {
 	Label string `protobuf:"bytes,5,opt,name=label,proto3" json:"label,omitempty"`
 	// For an app, the event's keys as the active version reads them. ChangeLists takes them.
 	Keys []*Key `protobuf:"bytes,6,rep,name=keys,proto3" json:"keys,omitempty"`
-	// For an app, as in ExplainDecisionResponse: what has happened since the event, such as a failure or a refund.
-	Timeline      []*v1.GivenLabel `protobuf:"bytes,7,rep,name=timeline,proto3" json:"timeline,omitempty"`
+	// As in ExplainDecisionResponse: what has happened since the event, such as a failure or a refund. For an account, it
+	// has the labels that no reviewer gave.
+	Timeline []*v1.GivenLabel `protobuf:"bytes,7,rep,name=timeline,proto3" json:"timeline,omitempty"`
+	// The verdicts and dismissals, oldest first.
+	Verdicts      []*v1.GivenVerdict `protobuf:"bytes,8,rep,name=verdicts,proto3" json:"verdicts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetCaseResponse) Reset() {
 	*x = GetCaseResponse{}
-	mi := &file_granary_review_v1_review_proto_msgTypes[7]
+	mi := &file_granary_review_v1_review_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -874,7 +960,7 @@ func (x *GetCaseResponse) String() string {
 func (*GetCaseResponse) ProtoMessage() {}
 
 func (x *GetCaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_review_v1_review_proto_msgTypes[7]
+	mi := &file_granary_review_v1_review_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -887,7 +973,7 @@ func (x *GetCaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCaseResponse.ProtoReflect.Descriptor instead.
 func (*GetCaseResponse) Descriptor() ([]byte, []int) {
-	return file_granary_review_v1_review_proto_rawDescGZIP(), []int{7}
+	return file_granary_review_v1_review_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *GetCaseResponse) GetCase() *Case {
@@ -939,6 +1025,13 @@ func (x *GetCaseResponse) GetTimeline() []*v1.GivenLabel {
 	return nil
 }
 
+func (x *GetCaseResponse) GetVerdicts() []*v1.GivenVerdict {
+	if x != nil {
+		return x.Verdicts
+	}
+	return nil
+}
+
 // Key is an entity as an event names it.
 type Key struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -954,7 +1047,7 @@ type Key struct {
 
 func (x *Key) Reset() {
 	*x = Key{}
-	mi := &file_granary_review_v1_review_proto_msgTypes[8]
+	mi := &file_granary_review_v1_review_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -966,7 +1059,7 @@ func (x *Key) String() string {
 func (*Key) ProtoMessage() {}
 
 func (x *Key) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_review_v1_review_proto_msgTypes[8]
+	mi := &file_granary_review_v1_review_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -979,7 +1072,7 @@ func (x *Key) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Key.ProtoReflect.Descriptor instead.
 func (*Key) Descriptor() ([]byte, []int) {
-	return file_granary_review_v1_review_proto_rawDescGZIP(), []int{8}
+	return file_granary_review_v1_review_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Key) GetEntity() string {
@@ -1010,18 +1103,21 @@ type MarkCaseRequest struct {
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// STATE_FRAUD, STATE_GENUINE, or STATE_DISMISSED. The last sends no label, and needs a case that has none.
 	State State `protobuf:"varint,2,opt,name=state,proto3,enum=granary.review.v1.State" json:"state,omitempty"`
-	// An optional text of up to 2,000 characters. It replaces the note of an earlier mark.
+	// An optional text of up to 2,000 characters. Earlier marks keep their notes.
 	Note string `protobuf:"bytes,3,opt,name=note,proto3" json:"note,omitempty"`
 	// Instead of a name, any decision of an app. If it is not in the queue, the mark only sends the label, and can have
 	// no note.
-	Decision      *v1.ExplainDecisionRequest `protobuf:"bytes,4,opt,name=decision,proto3" json:"decision,omitempty"`
+	Decision *v1.ExplainDecisionRequest `protobuf:"bytes,4,opt,name=decision,proto3" json:"decision,omitempty"`
+	// The revision of the case that the reviewer has seen. If it is set and the case has another, the mark is refused
+	// with CASE_CHANGED, unless it repeats the case's latest verdict.
+	SeenRevision  *int64 `protobuf:"varint,5,opt,name=seen_revision,json=seenRevision,proto3,oneof" json:"seen_revision,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *MarkCaseRequest) Reset() {
 	*x = MarkCaseRequest{}
-	mi := &file_granary_review_v1_review_proto_msgTypes[9]
+	mi := &file_granary_review_v1_review_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1033,7 +1129,7 @@ func (x *MarkCaseRequest) String() string {
 func (*MarkCaseRequest) ProtoMessage() {}
 
 func (x *MarkCaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_review_v1_review_proto_msgTypes[9]
+	mi := &file_granary_review_v1_review_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1046,7 +1142,7 @@ func (x *MarkCaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkCaseRequest.ProtoReflect.Descriptor instead.
 func (*MarkCaseRequest) Descriptor() ([]byte, []int) {
-	return file_granary_review_v1_review_proto_rawDescGZIP(), []int{9}
+	return file_granary_review_v1_review_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *MarkCaseRequest) GetName() string {
@@ -1077,16 +1173,25 @@ func (x *MarkCaseRequest) GetDecision() *v1.ExplainDecisionRequest {
 	return nil
 }
 
+func (x *MarkCaseRequest) GetSeenRevision() int64 {
+	if x != nil && x.SeenRevision != nil {
+		return *x.SeenRevision
+	}
+	return 0
+}
+
 // MarkCaseResponse is the response of MarkCase.
 type MarkCaseResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The revision that the mark has given the case.
+	Revision      int64 `protobuf:"varint,1,opt,name=revision,proto3" json:"revision,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *MarkCaseResponse) Reset() {
 	*x = MarkCaseResponse{}
-	mi := &file_granary_review_v1_review_proto_msgTypes[10]
+	mi := &file_granary_review_v1_review_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1098,7 +1203,7 @@ func (x *MarkCaseResponse) String() string {
 func (*MarkCaseResponse) ProtoMessage() {}
 
 func (x *MarkCaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_review_v1_review_proto_msgTypes[10]
+	mi := &file_granary_review_v1_review_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1111,14 +1216,21 @@ func (x *MarkCaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkCaseResponse.ProtoReflect.Descriptor instead.
 func (*MarkCaseResponse) Descriptor() ([]byte, []int) {
-	return file_granary_review_v1_review_proto_rawDescGZIP(), []int{10}
+	return file_granary_review_v1_review_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *MarkCaseResponse) GetRevision() int64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
 }
 
 var File_granary_review_v1_review_proto protoreflect.FileDescriptor
 
 const file_granary_review_v1_review_proto_rawDesc = "" +
 	"\n" +
-	"\x1egranary/review/v1/review.proto\x12\x11granary.review.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dgranary/app/v1/decision.proto\x1a\x1cgranary/app/v1/explain.proto\x1a\x19granary/app/v1/spec.proto\"\xc8\x05\n" +
+	"\x1egranary/review/v1/review.proto\x12\x11granary.review.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dgranary/app/v1/decision.proto\x1a\x1cgranary/app/v1/explain.proto\x1a\x19granary/app/v1/spec.proto\"\xac\x06\n" +
 	"\x04Case\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06source\x18\x02 \x01(\tR\x06source\x12\x14\n" +
@@ -1140,11 +1252,17 @@ const file_granary_review_v1_review_proto_rawDesc = "" +
 	"\x05score\x18\x11 \x01(\x01H\x02R\x05score\x88\x01\x01\x12\x1b\n" +
 	"\x06points\x18\x12 \x01(\x11H\x03R\x06points\x88\x01\x01\x12.\n" +
 	"\x05shown\x18\x13 \x03(\v2\x18.granary.review.v1.ShownR\x05shown\x12#\n" +
-	"\rreviewer_name\x18\x14 \x01(\tR\freviewerNameB\x0f\n" +
+	"\rreviewer_name\x18\x14 \x01(\tR\freviewerName\x12\x1a\n" +
+	"\brevision\x18\x15 \x01(\x03R\brevision\x12F\n" +
+	"\rcontradiction\x18\x16 \x01(\v2 .granary.review.v1.ContradictionR\rcontradictionB\x0f\n" +
 	"\r_amount_centsB\t\n" +
 	"\a_amountB\b\n" +
 	"\x06_scoreB\t\n" +
-	"\a_points\"H\n" +
+	"\a_points\"\x82\x01\n" +
+	"\rContradiction\x126\n" +
+	"\averdict\x18\x01 \x01(\v2\x1c.granary.app.v1.GivenVerdictR\averdict\x129\n" +
+	"\n" +
+	"label_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\tlabelTime\"H\n" +
 	"\x05Shown\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12+\n" +
 	"\x05value\x18\x02 \x01(\v2\x15.granary.app.v1.ValueR\x05value\"\xeb\x01\n" +
@@ -1160,7 +1278,7 @@ const file_granary_review_v1_review_proto_rawDesc = "" +
 	"\a_points\".\n" +
 	"\x06Entity\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
-	"\x03key\x18\x02 \x01(\tR\x03key\"\xd4\x02\n" +
+	"\x03key\x18\x02 \x01(\tR\x03key\"\xea\x02\n" +
 	"\x10ListCasesRequest\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12.\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x18.granary.review.v1.StateR\x05state\x12\x12\n" +
@@ -1174,7 +1292,8 @@ const file_granary_review_v1_review_proto_rawDesc = "" +
 	"\x05order\x18\t \x01(\x0e2\x18.granary.review.v1.OrderR\x05order\x12\x1c\n" +
 	"\tascending\x18\n" +
 	" \x01(\bR\tascending\x12\x16\n" +
-	"\x06totals\x18\v \x01(\bR\x06totals\"\xb6\x01\n" +
+	"\x06totals\x18\v \x01(\bR\x06totals\x12\x14\n" +
+	"\x05names\x18\f \x03(\tR\x05names\"\xb6\x01\n" +
 	"\x11ListCasesResponse\x12-\n" +
 	"\x05cases\x18\x01 \x03(\v2\x17.granary.review.v1.CaseR\x05cases\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x18\n" +
@@ -1182,7 +1301,7 @@ const file_granary_review_v1_review_proto_rawDesc = "" +
 	"\x06totals\x18\x04 \x03(\v2\x18.granary.review.v1.TotalR\x06totals\"h\n" +
 	"\x0eGetCaseRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12B\n" +
-	"\bdecision\x18\x02 \x01(\v2&.granary.app.v1.ExplainDecisionRequestR\bdecision\"\x9c\x02\n" +
+	"\bdecision\x18\x02 \x01(\v2&.granary.app.v1.ExplainDecisionRequestR\bdecision\"\xd6\x02\n" +
 	"\x0fGetCaseResponse\x12+\n" +
 	"\x04case\x18\x01 \x01(\v2\x17.granary.review.v1.CaseR\x04case\x12\x12\n" +
 	"\x04json\x18\x02 \x01(\tR\x04json\x124\n" +
@@ -1190,17 +1309,21 @@ const file_granary_review_v1_review_proto_rawDesc = "" +
 	"\areasons\x18\x04 \x03(\tR\areasons\x12\x14\n" +
 	"\x05label\x18\x05 \x01(\tR\x05label\x12*\n" +
 	"\x04keys\x18\x06 \x03(\v2\x16.granary.review.v1.KeyR\x04keys\x126\n" +
-	"\btimeline\x18\a \x03(\v2\x1a.granary.app.v1.GivenLabelR\btimeline\"C\n" +
+	"\btimeline\x18\a \x03(\v2\x1a.granary.app.v1.GivenLabelR\btimeline\x128\n" +
+	"\bverdicts\x18\b \x03(\v2\x1c.granary.app.v1.GivenVerdictR\bverdicts\"C\n" +
 	"\x03Key\x12\x16\n" +
 	"\x06entity\x18\x01 \x01(\tR\x06entity\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x10\n" +
-	"\x03key\x18\x03 \x01(\tR\x03key\"\xad\x01\n" +
+	"\x03key\x18\x03 \x01(\tR\x03key\"\xe9\x01\n" +
 	"\x0fMarkCaseRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12.\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x18.granary.review.v1.StateR\x05state\x12\x12\n" +
 	"\x04note\x18\x03 \x01(\tR\x04note\x12B\n" +
-	"\bdecision\x18\x04 \x01(\v2&.granary.app.v1.ExplainDecisionRequestR\bdecision\"\x12\n" +
-	"\x10MarkCaseResponse*y\n" +
+	"\bdecision\x18\x04 \x01(\v2&.granary.app.v1.ExplainDecisionRequestR\bdecision\x12(\n" +
+	"\rseen_revision\x18\x05 \x01(\x03H\x00R\fseenRevision\x88\x01\x01B\x10\n" +
+	"\x0e_seen_revision\".\n" +
+	"\x10MarkCaseResponse\x12\x1a\n" +
+	"\brevision\x18\x01 \x01(\x03R\brevision*y\n" +
 	"\x05State\x12\x15\n" +
 	"\x11STATE_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +
@@ -1232,56 +1355,62 @@ func file_granary_review_v1_review_proto_rawDescGZIP() []byte {
 }
 
 var file_granary_review_v1_review_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_granary_review_v1_review_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_granary_review_v1_review_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_granary_review_v1_review_proto_goTypes = []any{
 	(State)(0),                        // 0: granary.review.v1.State
 	(Order)(0),                        // 1: granary.review.v1.Order
 	(*Case)(nil),                      // 2: granary.review.v1.Case
-	(*Shown)(nil),                     // 3: granary.review.v1.Shown
-	(*Total)(nil),                     // 4: granary.review.v1.Total
-	(*Entity)(nil),                    // 5: granary.review.v1.Entity
-	(*ListCasesRequest)(nil),          // 6: granary.review.v1.ListCasesRequest
-	(*ListCasesResponse)(nil),         // 7: granary.review.v1.ListCasesResponse
-	(*GetCaseRequest)(nil),            // 8: granary.review.v1.GetCaseRequest
-	(*GetCaseResponse)(nil),           // 9: granary.review.v1.GetCaseResponse
-	(*Key)(nil),                       // 10: granary.review.v1.Key
-	(*MarkCaseRequest)(nil),           // 11: granary.review.v1.MarkCaseRequest
-	(*MarkCaseResponse)(nil),          // 12: granary.review.v1.MarkCaseResponse
-	(*timestamppb.Timestamp)(nil),     // 13: google.protobuf.Timestamp
-	(*v1.Value)(nil),                  // 14: granary.app.v1.Value
-	(*v1.ExplainDecisionRequest)(nil), // 15: granary.app.v1.ExplainDecisionRequest
-	(*v1.Decision)(nil),               // 16: granary.app.v1.Decision
-	(*v1.GivenLabel)(nil),             // 17: granary.app.v1.GivenLabel
+	(*Contradiction)(nil),             // 3: granary.review.v1.Contradiction
+	(*Shown)(nil),                     // 4: granary.review.v1.Shown
+	(*Total)(nil),                     // 5: granary.review.v1.Total
+	(*Entity)(nil),                    // 6: granary.review.v1.Entity
+	(*ListCasesRequest)(nil),          // 7: granary.review.v1.ListCasesRequest
+	(*ListCasesResponse)(nil),         // 8: granary.review.v1.ListCasesResponse
+	(*GetCaseRequest)(nil),            // 9: granary.review.v1.GetCaseRequest
+	(*GetCaseResponse)(nil),           // 10: granary.review.v1.GetCaseResponse
+	(*Key)(nil),                       // 11: granary.review.v1.Key
+	(*MarkCaseRequest)(nil),           // 12: granary.review.v1.MarkCaseRequest
+	(*MarkCaseResponse)(nil),          // 13: granary.review.v1.MarkCaseResponse
+	(*timestamppb.Timestamp)(nil),     // 14: google.protobuf.Timestamp
+	(*v1.GivenVerdict)(nil),           // 15: granary.app.v1.GivenVerdict
+	(*v1.Value)(nil),                  // 16: granary.app.v1.Value
+	(*v1.ExplainDecisionRequest)(nil), // 17: granary.app.v1.ExplainDecisionRequest
+	(*v1.Decision)(nil),               // 18: granary.app.v1.Decision
+	(*v1.GivenLabel)(nil),             // 19: granary.app.v1.GivenLabel
 }
 var file_granary_review_v1_review_proto_depIdxs = []int32{
-	13, // 0: granary.review.v1.Case.time:type_name -> google.protobuf.Timestamp
-	5,  // 1: granary.review.v1.Case.entities:type_name -> granary.review.v1.Entity
+	14, // 0: granary.review.v1.Case.time:type_name -> google.protobuf.Timestamp
+	6,  // 1: granary.review.v1.Case.entities:type_name -> granary.review.v1.Entity
 	0,  // 2: granary.review.v1.Case.state:type_name -> granary.review.v1.State
-	13, // 3: granary.review.v1.Case.mark_time:type_name -> google.protobuf.Timestamp
-	3,  // 4: granary.review.v1.Case.shown:type_name -> granary.review.v1.Shown
-	14, // 5: granary.review.v1.Shown.value:type_name -> granary.app.v1.Value
-	0,  // 6: granary.review.v1.ListCasesRequest.state:type_name -> granary.review.v1.State
-	1,  // 7: granary.review.v1.ListCasesRequest.order:type_name -> granary.review.v1.Order
-	2,  // 8: granary.review.v1.ListCasesResponse.cases:type_name -> granary.review.v1.Case
-	4,  // 9: granary.review.v1.ListCasesResponse.totals:type_name -> granary.review.v1.Total
-	15, // 10: granary.review.v1.GetCaseRequest.decision:type_name -> granary.app.v1.ExplainDecisionRequest
-	2,  // 11: granary.review.v1.GetCaseResponse.case:type_name -> granary.review.v1.Case
-	16, // 12: granary.review.v1.GetCaseResponse.decision:type_name -> granary.app.v1.Decision
-	10, // 13: granary.review.v1.GetCaseResponse.keys:type_name -> granary.review.v1.Key
-	17, // 14: granary.review.v1.GetCaseResponse.timeline:type_name -> granary.app.v1.GivenLabel
-	0,  // 15: granary.review.v1.MarkCaseRequest.state:type_name -> granary.review.v1.State
-	15, // 16: granary.review.v1.MarkCaseRequest.decision:type_name -> granary.app.v1.ExplainDecisionRequest
-	6,  // 17: granary.review.v1.ReviewService.ListCases:input_type -> granary.review.v1.ListCasesRequest
-	8,  // 18: granary.review.v1.ReviewService.GetCase:input_type -> granary.review.v1.GetCaseRequest
-	11, // 19: granary.review.v1.ReviewService.MarkCase:input_type -> granary.review.v1.MarkCaseRequest
-	7,  // 20: granary.review.v1.ReviewService.ListCases:output_type -> granary.review.v1.ListCasesResponse
-	9,  // 21: granary.review.v1.ReviewService.GetCase:output_type -> granary.review.v1.GetCaseResponse
-	12, // 22: granary.review.v1.ReviewService.MarkCase:output_type -> granary.review.v1.MarkCaseResponse
-	20, // [20:23] is the sub-list for method output_type
-	17, // [17:20] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	14, // 3: granary.review.v1.Case.mark_time:type_name -> google.protobuf.Timestamp
+	4,  // 4: granary.review.v1.Case.shown:type_name -> granary.review.v1.Shown
+	3,  // 5: granary.review.v1.Case.contradiction:type_name -> granary.review.v1.Contradiction
+	15, // 6: granary.review.v1.Contradiction.verdict:type_name -> granary.app.v1.GivenVerdict
+	14, // 7: granary.review.v1.Contradiction.label_time:type_name -> google.protobuf.Timestamp
+	16, // 8: granary.review.v1.Shown.value:type_name -> granary.app.v1.Value
+	0,  // 9: granary.review.v1.ListCasesRequest.state:type_name -> granary.review.v1.State
+	1,  // 10: granary.review.v1.ListCasesRequest.order:type_name -> granary.review.v1.Order
+	2,  // 11: granary.review.v1.ListCasesResponse.cases:type_name -> granary.review.v1.Case
+	5,  // 12: granary.review.v1.ListCasesResponse.totals:type_name -> granary.review.v1.Total
+	17, // 13: granary.review.v1.GetCaseRequest.decision:type_name -> granary.app.v1.ExplainDecisionRequest
+	2,  // 14: granary.review.v1.GetCaseResponse.case:type_name -> granary.review.v1.Case
+	18, // 15: granary.review.v1.GetCaseResponse.decision:type_name -> granary.app.v1.Decision
+	11, // 16: granary.review.v1.GetCaseResponse.keys:type_name -> granary.review.v1.Key
+	19, // 17: granary.review.v1.GetCaseResponse.timeline:type_name -> granary.app.v1.GivenLabel
+	15, // 18: granary.review.v1.GetCaseResponse.verdicts:type_name -> granary.app.v1.GivenVerdict
+	0,  // 19: granary.review.v1.MarkCaseRequest.state:type_name -> granary.review.v1.State
+	17, // 20: granary.review.v1.MarkCaseRequest.decision:type_name -> granary.app.v1.ExplainDecisionRequest
+	7,  // 21: granary.review.v1.ReviewService.ListCases:input_type -> granary.review.v1.ListCasesRequest
+	9,  // 22: granary.review.v1.ReviewService.GetCase:input_type -> granary.review.v1.GetCaseRequest
+	12, // 23: granary.review.v1.ReviewService.MarkCase:input_type -> granary.review.v1.MarkCaseRequest
+	8,  // 24: granary.review.v1.ReviewService.ListCases:output_type -> granary.review.v1.ListCasesResponse
+	10, // 25: granary.review.v1.ReviewService.GetCase:output_type -> granary.review.v1.GetCaseResponse
+	13, // 26: granary.review.v1.ReviewService.MarkCase:output_type -> granary.review.v1.MarkCaseResponse
+	24, // [24:27] is the sub-list for method output_type
+	21, // [21:24] is the sub-list for method input_type
+	21, // [21:21] is the sub-list for extension type_name
+	21, // [21:21] is the sub-list for extension extendee
+	0,  // [0:21] is the sub-list for field type_name
 }
 
 func init() { file_granary_review_v1_review_proto_init() }
@@ -1290,14 +1419,15 @@ func file_granary_review_v1_review_proto_init() {
 		return
 	}
 	file_granary_review_v1_review_proto_msgTypes[0].OneofWrappers = []any{}
-	file_granary_review_v1_review_proto_msgTypes[2].OneofWrappers = []any{}
+	file_granary_review_v1_review_proto_msgTypes[3].OneofWrappers = []any{}
+	file_granary_review_v1_review_proto_msgTypes[10].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_review_v1_review_proto_rawDesc), len(file_granary_review_v1_review_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   11,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
