@@ -168,7 +168,7 @@ test('an analyst marks an approved decision and blocks its device', async ({ pag
   await expect(panel(page, 'Keys')).toContainText('blocked');
   await expect(changes).toHaveCount(0);
   await page.getByRole('link', { name: 'Find in the review queue' }).click();
-  await panel(page, 'Cases').getByRole('link', { name: 'other' }).click();
+  await expect(panel(page, 'Cases')).toContainText('other');
   await expect(panel(page, 'Keys')).toContainText('blocked');
   await expect(changes).toHaveCount(0);
 });

@@ -46,10 +46,10 @@ test('one action marks a case and blocks its keys', async ({ page, secured: { cl
   await dialog.getByLabel('Duration').selectOption('For a day');
   await expectPresentable(page, 'mark-and-block');
 
-  expectedFailures.push(/MarkCase/);
-  await page.route('**/MarkCase', (route) => route.abort(), { times: 1 });
+  expectedFailures.push(/ChangeLists/);
+  await page.route('**/ChangeLists', (route) => route.abort(), { times: 1 });
   await button(page, 'Mark and block').click();
-  await expect(dialog).toContainText('The keys are blocked, but the case is not marked');
+  await expect(dialog).toContainText(`The case is marked as fraud, but card ${markup} is not blocked`);
   await button(page, 'Mark and block').click();
   await expect(dialog).toHaveCount(0);
   await expect(panel(page, 'Keys')).toContainText('innocent');
@@ -81,7 +81,12 @@ test('one action marks a case and blocks its keys', async ({ page, secured: { cl
   }
 });
 
-test('blocking says what it would overrule, and each case keeps its note', async ({ page, secured, signIn }) => {
+test('blocking says what it would overrule, and each case keeps its note', async ({
+  page,
+  secured,
+  signIn,
+  expectedFailures,
+}) => {
   const [app, { client }] = ['overruled', secured];
   const dialog = page.getByRole('dialog');
   await seed(client, app, { id: 'other', card: 'other' }, { id: 'theft', card: markup });
@@ -102,10 +107,11 @@ test('blocking says what it would overrule, and each case keeps its note', async
   await button(page, 'Next case').press('b');
   await expect(dialog).toContainText('A block takes it off the allow list');
 
+  expectedFailures.push(/400 .*MarkCase/);
   const decision = { app, event: 'payment', id: 'theft' };
   await client.call('review.v1.ReviewService/MarkCase', { decision, state: 'STATE_GENUINE', note: markup });
   await button(page, 'Mark and block').click();
-  await expect(dialog).toContainText(`has marked this case as genuine meanwhile: “${markup}”`);
+  await expect(dialog).toContainText(`has marked theft as genuine: “${markup}”`);
   await expectPresentable(page, 'mark-and-block-overrules');
   const { entries } = await client.call('app.v1.AppService/GetLists', { app, name: 'card' });
   expect(entries.filter(({ blocked }: { blocked?: boolean }) => blocked)).toEqual([]);

@@ -236,7 +236,7 @@ test('a failed payment leaves the queue, and a reviewer dismisses another by its
   await expectPresentable(page, 'queue-timeline');
   await page.keyboard.press('d');
   await expect(decision(page)).toContainText(/dismissed\s*by anonymous/);
-  await expect(timeline).toHaveCount(3);
+  await expect(timeline.nth(3)).toContainText('Dismissed by anonymous');
 
   await page.getByLabel('State').selectOption('failed');
   await rows(page).getByRole('link', { name: 'card-a' }).click();

@@ -36,7 +36,9 @@
       event}<span class="muted">/</span><bdi>{id}</bdi>
   </h1>
   {#if page.value?.details?.case.name}
-    <a href={link('review', { source: `app/${app}`, state: 'any', key: id })}>Find in the review queue</a>
+    <a href={link('review', { source: `app/${app}`, state: 'any', key: id, case: page.value.details.case.name })}>
+      Find in the review queue
+    </a>
   {/if}
 </div>
 <Load from={page}>

@@ -73,6 +73,16 @@
     {/if}
   {/snippet}
   <div class="pad stack">
+    {#if c.contradiction}
+      {const { verdict, reviewer, reviewerName, note } = $derived(c.contradiction.verdict)}
+      <p class="notice warn">
+        <strong>Open again.</strong>
+        <Person principal={reviewer} name={reviewerName} /> marked this case as
+        {verdict}{#if note}: “<bdi>{note}</bdi>”{/if}. Then a label arrived that says
+        {verdict === 'fraud' ? 'genuine' : 'fraud'}. It is dated <Time at={c.contradiction.labelTime} />, before that
+        verdict, so the verdict counts until you mark the case again.
+      </p>
+    {/if}
     <dl class="stats">
       <div>
         <dt>Outcome</dt>
@@ -175,7 +185,7 @@
   {/if}
 </Panel>
 
-{#if app}<Timeline {details} spec={definitions.value?.active} {currency} />{/if}
+{#if app || details.verdicts}<Timeline {details} spec={definitions.value?.active} {currency} />{/if}
 
 {#if decision.lookups}
   <Panel title="Lookups in lists">

@@ -2,14 +2,20 @@
 <script lang="ts">
   import { untrack } from 'svelte';
   import Confirm from '../../components/Confirm.svelte';
-  import { words } from '../../lib/format';
   import { Resource } from '../../lib/resource.svelte';
   import Duration from '../apps/Duration.svelte';
   import { changeList, getListRows } from '../apps/lists';
-  import { appOf, type Case, type Details, getCase } from './cases';
+  import { appOf, type Case, type Details } from './cases';
+  import { CaseChanged } from './verdicts.svelte';
 
-  const { details, mark, onclose }: { details: Details; mark: (c: Case) => Promise<void>; onclose: () => void } =
-    $props();
+  interface Props {
+    /** Has the case as the reviewer has seen it. */
+    details: Details;
+    mark: (seen: Case) => Promise<unknown>;
+    onblocked?: (c: Case) => void;
+    onclose: () => void;
+  }
+  const { details, mark, onblocked, onclose }: Props = $props();
   // The dialog stays with the case that it opened for.
   const { case: c, keys = [] } = untrack(() => details);
   const owner = c.entities?.[0];
@@ -26,27 +32,23 @@
     ),
   );
 
-  let knownMark = c.markTime;
-  /** Reports a colleague's verdict once. The next attempt overrules it. */
-  async function checkVerdict() {
-    if (!c.name) return;
-    const { markTime, state, reviewer, reviewerName, note } = (await getCase({ name: c.name })).case;
-    if (markTime === knownMark) return;
-    knownMark = markTime;
-    const verdict = `${reviewerName ?? reviewer ?? 'A label'} has marked this case as ${words(state, 'STATE_')} meanwhile`;
-    throw new Error(`${verdict}${note ? `: “${note}”` : ''}. Nothing was changed. Try again to overrule that.`);
-  }
+  let [seen, marked] = [c, false];
 
-  // The mark comes last, because it advances the queue. Both steps can be repeated after a failure.
+  // The mark comes first, so that nothing is blocked if a colleague has decided otherwise.
   async function act() {
     const chosen = choices.filter((choice) => choice.chosen);
     if (!chosen.length) throw new Error('Choose a key to block.');
-    await checkVerdict();
+    if (!marked)
+      await mark(seen).catch((error) => {
+        if (error instanceof CaseChanged) seen = error.current;
+        throw error;
+      });
+    marked = true;
     for (const { entity, key } of chosen)
-      await changeList(appOf(c.source), { action: 'Block', name: entity, key }, hours);
-    await mark(c).catch((error: Error) => {
-      throw new Error(`The keys are blocked, but the case is not marked: ${error.message}`);
-    });
+      await changeList(appOf(c.source), { action: 'Block', name: entity, key }, hours).catch((error: Error) => {
+        throw new Error(`The case is marked as fraud, but ${entity} ${key} is not blocked: ${error.message}`);
+      });
+    onblocked?.(c);
   }
 </script>
 

@@ -1,6 +1,6 @@
 <script lang="ts">
   import { tick, untrack } from 'svelte';
-  import { SvelteMap, SvelteSet } from 'svelte/reactivity';
+  import { SvelteMap } from 'svelte/reactivity';
   import Choice from '../../components/Choice.svelte';
   import Filter from '../../components/Filter.svelte';
   import Load from '../../components/Load.svelte';
@@ -13,11 +13,14 @@
   import { amend, go, param, replace } from '../../lib/router';
   import Case from './Case.svelte';
   import * as api from './cases';
+  import { KeptCases, latestOf } from './kept.svelte';
   import MarkAndBlock from './MarkAndBlock.svelte';
   import { Note } from './note.svelte';
   import { compareCases, orderRequest } from './order';
   import Rows from './Rows.svelte';
+  import Shortcut from './Shortcut.svelte';
   import Totals from './Totals.svelte';
+  import { CaseChanged, reasonsOf, Verdicts } from './verdicts.svelte';
 
   /** Selects the first case once the page has loaded. */
   let wantsFirst = $state(!!param('transaction'));
@@ -25,9 +28,10 @@
   if (param('transaction'))
     replace({ source: 'account', state: 'any', key: param('transaction'), account: '', transaction: '', at: '' });
 
-  const [source, rule, outcome, key, entity, page, name] = $derived(
-    ['source', 'rule', 'outcome', 'key', 'entity', 'page', 'case'].map(param),
-  );
+  const [source, entity, page, name] = $derived(['source', 'entity', 'page', 'case'].map(param));
+  // A pasted text often has spaces around it. A link to an entity's cases has its exact key.
+  const [rule, outcome] = $derived(['rule', 'outcome'].map((filter) => param(filter).trim()));
+  const key = $derived(entity ? param('key') : param('key').trim());
   const states = ['open', 'fraud', 'genuine', 'failed', 'dismissed', 'any'];
   const wanted = $derived(param('state') || 'open');
   const filter = $derived({ source, rule, outcome, key, entity, state: wanted === 'any' ? 0 : api.toState(wanted) });
@@ -57,18 +61,17 @@
   const details = new Resource(async (signal) => (name ? api.getCase({ name }, signal) : null), { every: 3 });
   const current = $derived(details.value?.case.name === name ? details.value.case : undefined);
 
-  /** The cases that this reviewer has marked stay in the list, so that a mistake can be corrected. */
-  const marked = new SvelteMap<string, api.Case>();
-  const checked = new SvelteSet<string>();
+  const kept = new KeptCases();
+  const checked = new SvelteMap<string, api.Case>();
   $effect(() => {
     void [filter, order, page];
     partial = undefined;
-    marked.clear();
-    checked.clear();
+    untrack(() => [kept.cases, checked].forEach((cases) => cases.clear()));
   });
   const rows = $derived.by(() => {
-    const found = new Map([...marked.values(), ...((list.value ?? partial)?.cases ?? [])].map((c) => [c.name, c]));
-    return [...found.values()].map((c) => (c.name === current?.name ? current : c)).sort(compareCases);
+    const listed = [...kept.cases.values(), ...((list.value ?? partial)?.cases ?? [])];
+    if (listed.some((c) => c.name === current?.name)) listed.push(current!);
+    return latestOf(listed).sort(compareCases);
   });
 
   $effect(() => {
@@ -101,25 +104,44 @@
   }
 
   const marking = new Action();
+  const verdicts = new Verdicts(() => rows.find((c) => c.name === name) ?? current);
   let announcement = $state('');
+  $effect(() => {
+    void name; // an error is about the case that was on the screen
+    marking.error = undefined;
+  });
   /** A case that has left the list is not marked, because someone else has resolved it. */
-  const chosen = $derived(rows.filter((c) => checked.has(c.name)));
+  const chosen = $derived([...checked.values()].filter((c) => rows.some((row) => row.name === c.name)));
   /** A case stays in the list after its verdict, which "select all" must not overturn. */
-  const selectable = $derived(wanted === 'open' ? rows.filter((c) => api.isOpen(c) && !marked.has(c.name)) : rows);
+  const selectable = $derived(wanted === 'open' ? rows.filter(api.isOpen) : rows);
   const subject = $derived(chosen.length ? ` ${chosen.length}` : '');
 
-  const mayLabel = (source: string) => may('label', source);
-  const mayMark = $derived.by(() => {
-    if (chosen.length) return chosen.every((c) => mayLabel(c.source));
-    return current ? mayLabel(current.source) : (sources.value ?? []).some(mayLabel);
+  /** After a verdict, a second press of its key would mark the next case unread, or overrule a refusal. */
+  let pausing = $state(false);
+  const loaded = $derived(details.value !== undefined || !!details.error);
+  $effect(() => {
+    if (!pausing || !loaded) return;
+    const timer = setTimeout(() => (pausing = false), 500);
+    return () => clearTimeout(timer);
   });
 
+  const mayLabel = (source: string) => may('label', source);
+  /** The cases that a verdict is for, as the reviewer has seen them. */
+  const targets = $derived(chosen.length ? chosen : current && verdicts.seen ? [verdicts.seen] : []);
+  const mayMark = $derived(
+    targets.length ? targets.every((c) => mayLabel(c.source)) : (sources.value ?? []).some(mayLabel),
+  );
+  const canMark = (as: api.Mark) =>
+    mayMark && !pausing && targets.length > 0 && (as !== 'dismissed' || targets.every(api.canDismiss));
+
   const mayBlock = (source: string) => !!api.appOf(source) && may('analyst', source);
-  const blockable = $derived(!!current && !checked.size && mayBlock(current.source) && !!details.value?.keys);
+  const blockable = $derived(
+    !pausing && !checked.size && !!current && mayBlock(current.source) && !!details.value?.keys,
+  );
   let blocking = $state.raw<api.Details>();
 
   function block() {
-    if (blockable && !marking.busy) blocking = details.value!;
+    if (blockable && !marking.busy) blocking = { ...details.value!, case: targets[0] };
   }
 
   /** While cases are selected, the note is for all of them, and stays when another case is shown. */
@@ -130,54 +152,71 @@
   const note = new Note(() => noted);
 
   async function send(c: api.Case, as: api.Mark) {
-    await api.markCase({ name: c.name }, as, note.text);
-    marked.set(c.name, { ...c, state: api.toState(as) });
-    checked.delete(c.name);
+    try {
+      kept.add(await verdicts.give(c, as, note.text));
+      checked.delete(c.name);
+    } catch (error) {
+      if (error instanceof CaseChanged) {
+        kept.add(error.current);
+        if (checked.has(c.name)) checked.set(c.name, error.current);
+      }
+      throw error;
+    }
   }
 
-  async function markOne(c: api.Case, as: api.Mark) {
-    await send(c, as);
-    announcement = `Marked ${c.id} as ${as}.`;
-    if (c.name === name) next(neighbours(c).after.filter((other) => wanted !== 'open' || api.isOpen(other)));
-  }
-
-  async function markSeveral(cases: api.Case[], as: api.Mark) {
-    const results = await Promise.allSettled(cases.map((c) => send(c, as)));
-    const errors = results.flatMap((result) => (result.status === 'rejected' ? (result.reason as Error) : []));
-    announcement = `Marked ${count(cases.length - errors.length, 'case')} as ${as}.`;
-    if (errors.length) throw new Error(`${announcement} The others stay selected: ${errors[0].message}`);
-  }
-
-  function mark(as: api.Mark) {
-    if (!mayMark || (!checked.size && !current)) return;
-    return marking.run(async () => {
-      const gone = [...checked].filter((other) => !chosen.some((c) => c.name === other));
-      for (const other of gone) checked.delete(other);
-      if (gone.length && !chosen.length)
-        throw new Error('Nothing was marked, because the selected cases have left this page.');
-      await thenRefresh(() => (chosen.length ? markSeveral(chosen, as) : markOne(current!, as)));
-    });
-  }
-
-  async function thenRefresh(giveVerdict: () => Promise<void>) {
+  async function markAll(cases: api.Case[], as: api.Mark) {
     const [shown, used] = [name, noted];
-    await giveVerdict();
-    note.set(used, '');
+    const results = await Promise.allSettled(cases.map((c) => send(c, as)));
     if (shown === name) details.reload();
     list.reload();
     separateTotals.reload();
+    const errors = results.flatMap((result) => (result.status === 'rejected' ? (result.reason as Error) : []));
+    if (errors.length === 1 && cases.length === 1) throw errors[0];
+    announcement = `Marked ${cases.length > 1 ? count(cases.length - errors.length, 'case') : cases[0].id} as ${as}.`;
+    if (errors.length) throw new Error(`${announcement} The others stay selected: ${reasonsOf(errors)}`);
+    note.set(used, '');
   }
+
+  function advance(from: api.Case) {
+    pausing = true;
+    if (from.name === name) next(neighbours(from).after.filter((c) => wanted !== 'open' || api.isOpen(c)));
+  }
+
+  function mark(as: api.Mark) {
+    if (checked.size && !chosen.length) {
+      checked.clear();
+      marking.error = new Error('Nothing was marked, because the selected cases have left this page.');
+      pausing = true;
+    }
+    if (!canMark(as)) return;
+    return marking.run(async () => {
+      const [cases, selected] = [targets, chosen.length > 0];
+      for (const gone of checked.keys()) if (!cases.some((c) => c.name === gone)) checked.delete(gone);
+      await markAll(cases, as).finally(() => (pausing = true));
+      if (!selected) advance(cases[0]);
+    });
+  }
+
+  function toggle() {
+    if (!checked.delete(name) && verdicts.seen) checked.set(name, verdicts.seen);
+  }
+
+  const shortcuts: Record<string, () => unknown> = {
+    j: () => next(),
+    k: previous,
+    x: toggle,
+    f: () => mark('fraud'),
+    g: () => mark('genuine'),
+    d: () => mark('dismissed'),
+    b: block,
+  };
 
   function onkeydown(event: KeyboardEvent) {
     const typing = (event.target as Element).closest('input:not([type=checkbox]), select, textarea, dialog');
     if (typing || blocking || event.ctrlKey || event.metaKey || event.altKey) return;
-    if (event.key === 'j') next();
-    else if (event.key === 'k') void previous();
-    else if (event.key === 'x' && name) checked[checked.has(name) ? 'delete' : 'add'](name);
-    else if (event.key === 'f' && !event.repeat) void mark('fraud');
-    else if (event.key === 'g' && !event.repeat) void mark('genuine');
-    else if (event.key === 'd' && !event.repeat) void mark('dismissed');
-    else if (event.key === 'b') block();
+    const moves = event.key === 'j' || event.key === 'k';
+    if (moves) pausing = false;
+    if (moves || !event.repeat) shortcuts[event.key]?.();
   }
 
   const empty = $derived.by(() => {
@@ -227,53 +266,38 @@
   <div class={['stack', { selected: name }]}>
     {#if mayMark}
       <div class="row actions">
-        <button
-          class="bad"
-          aria-disabled={!current && !chosen.length}
-          aria-keyshortcuts="f"
-          onclick={() => mark('fraud')}
-        >
-          Mark{subject} as fraud <kbd aria-hidden="true">F</kbd>
-        </button>
+        <Shortcut class="bad" aria-disabled={!canMark('fraud')} key="f" onclick={() => mark('fraud')}>
+          Mark{subject} as fraud
+        </Shortcut>
         {#if sources.value?.some(mayBlock)}
-          <button class="bad" aria-disabled={!blockable} aria-keyshortcuts="b" onclick={block}>
-            Fraud and block… <kbd aria-hidden="true">B</kbd>
-          </button>
+          <Shortcut class="bad" aria-disabled={!blockable} key="b" onclick={block}>Fraud and block…</Shortcut>
         {/if}
-        <button
-          class="good"
-          aria-disabled={!current && !chosen.length}
-          aria-keyshortcuts="g"
-          onclick={() => mark('genuine')}
-        >
-          Mark{subject} as genuine <kbd aria-hidden="true">G</kbd>
-        </button>
+        <Shortcut class="good" aria-disabled={!canMark('genuine')} key="g" onclick={() => mark('genuine')}>
+          Mark{subject} as genuine
+        </Shortcut>
       </div>
     {/if}
     <div class="row actions">
       {#if mayMark}
-        <button
+        <Shortcut
           class="dismiss"
-          title="Closes the case without a label"
-          aria-disabled={!chosen.length && (!current || !api.canDismiss(current))}
-          aria-keyshortcuts="d"
+          title="Closes an open case without a label"
+          aria-disabled={!canMark('dismissed')}
+          key="d"
           onclick={() => mark('dismissed')}
         >
-          Dismiss{subject} <kbd aria-hidden="true">D</kbd>
-        </button>
+          Dismiss{subject}
+        </Shortcut>
         <input aria-label="Note" placeholder="Note (optional)" maxlength="2000" bind:value={note.text} />
       {/if}
       <span class="row steps">
-        <button data-repeats aria-keyshortcuts="k" onclick={previous}>
-          Previous case <kbd aria-hidden="true">K</kbd>
-        </button>
-        <button data-repeats aria-keyshortcuts="j" onclick={() => next()}>
-          Next case <kbd aria-hidden="true">J</kbd>
-        </button>
+        <Shortcut data-repeats key="k" onclick={previous}>Previous case</Shortcut>
+        <Shortcut data-repeats key="j" onclick={() => next()}>Next case</Shortcut>
       </span>
     </div>
     <p class="hidden" role="status">{announcement}</p>
     <Problem error={marking.error} />
+    {#if verdicts.news}<p class="notice warn" role="status">{verdicts.news}</p>{/if}
     {#if details.value}
       <Case details={details.value} />
     {:else}
@@ -287,7 +311,8 @@
 {#if blocking}
   <MarkAndBlock
     details={blocking}
-    mark={(c) => thenRefresh(() => markOne(c, 'fraud'))}
+    mark={(c) => markAll([c], 'fraud')}
+    onblocked={advance}
     onclose={() => (blocking = undefined)}
   />
 {/if}
@@ -300,7 +325,7 @@
   .steps {
     gap: 6px;
   }
-  .actions > button,
+  .actions > :global(button),
   .actions > input {
     flex: 1 1 150px;
     min-width: 0;
@@ -308,16 +333,8 @@
   .actions > input {
     flex-basis: 120px;
   }
-  .actions > .dismiss {
+  .actions > :global(.dismiss) {
     flex: none;
-  }
-  kbd {
-    margin-left: 2px;
-    padding: 0 5px;
-    border: 1px solid var(--edge);
-    border-radius: 4px;
-    color: var(--muted);
-    font: 11px var(--mono);
   }
   @media (width >= 1000px) {
     .list {
@@ -329,9 +346,6 @@
   @media (width < 1000px) {
     .selected {
       order: -1;
-    }
-    kbd {
-      display: none;
     }
   }
 </style>

@@ -1,5 +1,5 @@
 <script lang="ts">
-  import type { SvelteSet } from 'svelte/reactivity';
+  import type { SvelteMap } from 'svelte/reactivity';
   import Table from '../../components/Table.svelte';
   import Time from '../../components/Time.svelte';
   import { getApp } from '../../lib/apps';
@@ -16,8 +16,8 @@
   interface Props {
     rows: Case[];
     selected: string;
-    /** The names of the cases to mark together. */
-    checked: SvelteSet<string>;
+    /** The cases to mark together, by name and as they were when they were selected. */
+    checked: SvelteMap<string, Case>;
     /** The rows that "select all" covers. */
     selectable: Case[];
     empty: string;
@@ -35,7 +35,10 @@
   const specOf = (c: Case) => apps.value?.find(({ name }) => name === appOf(c.source))?.active?.spec ?? {};
 
   function check(cases: Case[], on: boolean) {
-    for (const { name } of cases) checked[on ? 'add' : 'delete'](name);
+    for (const c of cases) {
+      if (on) checked.set(c.name, c);
+      else checked.delete(c.name);
+    }
   }
 
   /** A narrow screen shows the case above the list. */
@@ -61,7 +64,7 @@
           onchange={(e) => check(e.currentTarget.checked ? selectable : rows, e.currentTarget.checked)}
         />
       </td>
-      <th class="outcome">Outcome</th><th>Case</th>
+      <th class={['outcome', { narrow: hasPoints }]}>Outcome</th><th>Case</th>
       {@render sortable('amount', 'Amount')}
       {@render sortable('score', 'Score')}
       {#if hasPoints}{@render sortable('points', 'Points')}{/if}
@@ -80,7 +83,11 @@
         </td>
         <td>
           <p class="clip"><Outcome outcome={c.outcome} /></p>
-          <p class="clip muted"><bdi>{c.rule ?? 'score'}</bdi></p>
+          <p class="wrap muted">
+            <bdi>
+              {#each (c.rule ?? 'score').split(/(?<=_)/) as part, i (i)}{part}<wbr />{/each}
+            </bdi>
+          </p>
         </td>
         <td>
           <p class="clip">
@@ -88,7 +95,7 @@
               {c.entities?.[0].key ?? c.id}
             </a>
           </p>
-          <p class="clip muted">{appOf(c.source) || 'account'}</p>
+          <p class="wrap muted">{appOf(c.source) || 'account'} · <bdi>{c.id}</bdi></p>
         </td>
         <td class="number">
           <p class="wrap">{amount}</p>
@@ -98,7 +105,9 @@
         {#if hasPoints}<td class="number">{c.points ?? '–'}</td>{/if}
         <td class="time number">
           <p class="muted"><Time at={c.time} /></p>
-          <p><State state={c.state} /></p>
+          <p>
+            {#if c.contradiction}<span class="badge warn">open again</span>{:else}<State state={c.state} />{/if}
+          </p>
         </td>
       </tr>
       {#if c.shown}
@@ -148,6 +157,9 @@
     border: 0;
   }
   .outcome {
+    width: 25%;
+  }
+  .narrow {
     width: 17%;
   }
   .amount {

@@ -30,6 +30,16 @@ export interface Case {
   score?: number;
   points?: number;
   shown?: { name: string; value?: Value }[];
+  revision?: Int64;
+  contradiction?: { verdict: GivenVerdict; labelTime: string };
+}
+
+export interface GivenVerdict {
+  verdict: Mark;
+  time: string;
+  reviewer: string;
+  reviewerName?: string;
+  note?: string;
 }
 
 export interface Total extends Pick<Case, 'source' | 'amount' | 'amountField' | 'currency'> {
@@ -69,6 +79,7 @@ export interface Details {
   label?: string;
   keys?: { entity: string; role: string; key: string }[];
   timeline?: { name: string; value?: boolean; time: string; amount?: number }[];
+  verdicts?: GivenVerdict[];
 }
 
 export type Page = Paged & { cases?: Case[]; sources?: string[]; totals?: Total[] };
@@ -80,16 +91,24 @@ const callReviews = <T>(method: string, message: object, signal?: AbortSignal) =
 export const toState = (word: string) => `STATE_${word.toUpperCase()}`;
 export const isOpen = (c: Case) => c.state === toState('open');
 export const hasVerdict = (c: Case) => c.state === toState('fraud') || c.state === toState('genuine');
-
-export const canDismiss = (c: Case) => !hasVerdict(c) && c.state !== toState('failed');
+export const canDismiss = (c: Case) => isOpen(c) && !c.contradiction;
 
 export const listCases = (filter: object, signal: AbortSignal) => callReviews<Page>('ListCases', filter, signal);
 
 type Subject = { name: string } | { decision: { app: string; event: string; id: string } };
 
+/** A decision outside the queue has no name. */
+export const subjectOf = ({ name, source, event, id }: Case): Subject =>
+  name ? { name } : { decision: { app: appOf(source), event, id } };
+
 export const getCase = (subject: Subject, signal?: AbortSignal) => callReviews<Details>('GetCase', subject, signal);
-export const markCase = (subject: Subject, mark: Mark, note: string) =>
-  callReviews('MarkCase', { ...subject, state: toState(mark), note });
+export const markCase = (seen: Case, mark: Mark, note: string) =>
+  callReviews<Pick<Case, 'revision'>>('MarkCase', {
+    ...subjectOf(seen),
+    state: toState(mark),
+    note,
+    seenRevision: seen.revision ?? '0',
+  });
 
 /** If the history lacks the version, the node reports only the features that the active one defines alike. */
 export async function getDefinitions(app: string, version: number | undefined, signal: AbortSignal) {

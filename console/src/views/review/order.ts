@@ -1,4 +1,5 @@
 // The order of the queue, which is part of the URL.
+import { inMinorUnits, minorDigits } from '../../lib/format';
 import { amend, param } from '../../lib/router';
 import type { Case } from './cases';
 
@@ -23,10 +24,15 @@ export const sortLink = (column: Column) =>
     page: '',
   });
 
+function sortValue(c: Case, column: Column): number | undefined {
+  if (column === 'time') return Date.parse(c.time);
+  if (column !== 'amount' || c.amount === undefined || !inMinorUnits(c.amountField ?? '')) return c[column];
+  return c.amount / 10 ** minorDigits(c.currency ?? '');
+}
+
 /** Orders cases as the node does. After its source, a name sorts by newest event time. */
 export function compareCases(a: Case, b: Case): number {
-  const column = sortColumn();
-  const [x, y] = [a, b].map((c) => (column === 'time' ? Date.parse(c.time) : c[column]));
+  const [x, y] = [a, b].map((c) => sortValue(c, sortColumn()));
   const [first, second] = [a, b].map((c) => c.name.slice(c.name.indexOf('/')));
   if (x === y) return first < second ? -1 : 1;
   if (x === undefined || y === undefined) return x === undefined ? 1 : -1;
