@@ -52,6 +52,8 @@ func TestReviewRoles(t *testing.T) {
 	}
 	reader.expect("", get, reading)
 	reader.expect(denied, get, &reviewv1.GetCaseRequest{Name: "_account/1"})
+	reader.expect("", list, &reviewv1.ListCasesRequest{Names: []string{own[0].Name}})
+	reader.expect(denied, list, &reviewv1.ListCasesRequest{Names: []string{own[0].Name, "_account/1"}})
 	reader.expect(denied, mark, marking)
 	as("read:app/account").expect(denied, get, reading)
 	as("publish:account").expect(denied, mark, marking)

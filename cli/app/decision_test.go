@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/granary-dev/granary/apps/serve/appjson"
 	"github.com/granary-dev/granary/cli"
 	"github.com/granary-dev/granary/grains/app/plan"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -32,6 +33,18 @@ func TestDecisionShowsHoldoutAndCutValues(t *testing.T) {
 	}
 	wantLines(t, out.String(), "p1 +approve .* held out from decline, card.note is cut",
 		"held out +instead of decline by model, with weight 50", `card.note +"x" \(cut\)`)
+}
+
+func TestExplanationShowsEveryVerdict(t *testing.T) {
+	out := &strings.Builder{}
+	res := &appv1.ExplainDecisionResponse{Event: "payment", Json: "{}", Verdicts: []*appv1.GivenVerdict{
+		{Verdict: "fraud", Reviewer: "key:bob", Note: "stolen"},
+		{Verdict: "genuine", Reviewer: "oidc:17", ReviewerName: "Ada", Note: "called her"}}}
+	a := &cli.App{Out: out}
+	if err := errors.Join(printExplanation(a, "p1", res), a.PrintJSON(appjson.Explanation("p1", res))); err != nil {
+		t.Fatal(err)
+	}
+	wantLines(t, out.String(), ".* fraud +key:bob +stolen", ".* genuine +Ada +called her", `.*"reviewer": ?"oidc:17".*`)
 }
 
 func TestStatsShowFaultsAndCoverage(t *testing.T) {
