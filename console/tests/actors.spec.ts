@@ -91,6 +91,8 @@ test('an actor is called, and shows its state, calls and failures', async ({
     await expect(page.getByText('Loading…')).toHaveCount(0);
     await expect(page.getByRole('alert'), view).toHaveCount(0);
   }
+  await page.getByRole('link', { name: 'Recently active actors' }).click(); // the total exceeds 64 bits
+  await expect(panel(page, 'Result')).toContainText('["total"]');
 });
 
 test('repeating a call whose result is late runs it once, also after a reload', async ({ page, secured, signIn }) => {

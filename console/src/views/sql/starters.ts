@@ -46,7 +46,8 @@ const templates: Template[] = [
   },
   // Without _incomplete, a feature whose history has expired would fail the statement.
   { title: 'Features of recently active keys', for: /^STATE entity:/, sql: top('*, _incomplete', '_time') },
-  { title: 'Recently active actors', for: /^STATE actor:/, sql: top('*', '_time') },
+  // Without _mistyped, so would a member whose value does not fit its column.
+  { title: 'Recently active actors', for: /^STATE actor:/, sql: top('*, _mistyped', '_time') },
   { title: 'Latest events, last 7 days of data', for: /^EVENT app:(?!.*_label$)/, sql: latest },
   {
     title: 'Fraud decisions by outcome and rule, last 7 days of data',

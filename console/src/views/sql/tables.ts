@@ -26,7 +26,7 @@ export const eventTimeOf = ({ columns }: Listed) =>
   identifier(columns?.find(({ name = '' }) => /^event_time(_\d+)?$/.test(name))?.name);
 
 const order = ['STATE', 'EVENT', 'STREAM', 'TOPIC', 'SYSTEM'].map((type) => `TABLE_TYPE_${type}`);
-const appOf = (table: Listed) => table.source?.match(/^\w+:([^/]+)\//)?.[1];
+const appOf = (table: Listed) => table.source?.match(/^\w+:([^/]+)/)?.[1];
 const kindOf = (table: Listed) => (order.indexOf(table.type) < 2 && !appOf(table) ? table.source : undefined);
 
 /** Returns the kinds that are helpers or have no grains. A kind that cannot be listed quickly counts as used. */
