@@ -177,8 +177,8 @@ test('the lists that a pending version waits for can be loaded or left empty', a
   safe: {type: string}
 derive: {weight: "country in lists.risky && !(country in lists.safe) ? cents : 0"}`);
   await signIn(`analyst:app/${name}`);
-  await page.goto(url('app', { name, tab: 'lists' }));
-  await page.getByRole('link', { name: 'risky needs rows' }).click();
+  await page.goto(url('app', { name }));
+  await page.getByRole('link', { name: 'the rows of risky' }).click();
   await expect(page.getByText('Version 2 waits for the rows of this list')).toBeVisible();
   await expectPresentable(page, 'list-awaited');
   await button(page, 'Replace from a file…').click();

@@ -141,6 +141,7 @@ export interface App {
     startTime: string;
     blocked?: string;
     remedy?: string;
+    awaitedLists?: string[];
   };
   history?: AppVersion[];
   /** For each type of event, the entities that may store it, in order. */

@@ -32,7 +32,7 @@
     '': 'Overview',
     edit: 'Edit',
     versions: 'Versions',
-    ...((!onlyActors || app.value?.active?.spec?.lists) && { lists: 'Lists' }),
+    ...((!onlyActors || app.value?.active?.spec?.lists || app.value?.pending?.spec?.lists) && { lists: 'Lists' }),
     ...(!onlyActors && { entities: 'Entities' }),
     ...(actors && { actors: 'Actors' }),
     ...(ranked && { explain: 'Explain' }),
@@ -81,7 +81,14 @@
               until that ends; a
               <a href={link('app', { name, tab: 'versions', version: String(active.number) })}>rollback</a> cancels it.
             </p>
-            {#if backfill.blocked}<p class="notice warn">{backfill.blocked}; {backfill.remedy}.</p>{/if}
+            {#each backfill.awaitedLists ?? [] as list (list)}
+              <p class="notice warn">
+                Version {pending.number} waits for
+                <a href={link('app', { name, tab: 'lists', list })}>the rows of {list}</a>.
+              </p>
+            {:else}
+              {#if backfill.blocked}<p class="notice warn">{backfill.blocked}; {backfill.remedy}.</p>{/if}
+            {/each}
           </div>
         </Panel>
       {/if}
@@ -110,7 +117,7 @@
           onapplied={app.reload}
         />
       {:else if tab === 'lists'}
-        <Lists app={name} {spec} />
+        <Lists {status} {spec} />
       {:else if tab === 'explain' && ranked}
         {const event = $derived(param('event') || ranked[0])}
         <div class="row">

@@ -1,5 +1,5 @@
 import { ApiError } from '../../lib/api';
-import { type App, callApps, type EntitySpec } from '../../lib/apps';
+import { callApps, type EntitySpec } from '../../lib/apps';
 import { clock } from '../../lib/format';
 import type { Paged } from '../../lib/messages';
 import { listChanges } from './list-changes.svelte';
@@ -102,7 +102,3 @@ export async function indirectEntries(app: string, entity: EntitySpec, key: stri
   }
   return entries;
 }
-
-/** Returns the lists whose rows an app's pending version waits for. */
-export const awaitedLists = ({ backfill }: App) =>
-  (backfill as { awaitedLists?: string[] } | undefined)?.awaitedLists ?? [];
