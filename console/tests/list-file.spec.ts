@@ -11,7 +11,9 @@ test('the file of a list is read exactly or refused', async () => {
   await expect(keys('a\nb,c')).rejects.toThrow('Line 2');
   await expect(keys(new Uint8Array([0xe9, 0x61]))).rejects.toThrow('UTF-8');
   expect(await table('Key,C\na,1')).toEqual([{ key: 'a', json: '{"c":"1"}', line: 2 }]);
-  await expect(table('key;c\na;1')).rejects.toThrow('with commas');
+  for (const text of ['key;c\na;0,125', 'key\tc\na\t0.125'])
+    expect(await table(text)).toEqual([{ key: 'a', json: '{"c":"0.125"}', line: 2 }]);
+  await expect(table('key;c\na;1.000')).rejects.toThrow('thousands separator');
   await expect(table('key,c,c\na,1,2')).rejects.toThrow('one column c');
   await expect(table('key,c\na,1,5')).rejects.toThrow('Row 1 (line 2)');
   await expect(table('key,c\r\n\r\n"a\r\nb",1\r\nc')).rejects.toThrow('Row 2 (line 5)');

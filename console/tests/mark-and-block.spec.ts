@@ -49,7 +49,7 @@ test('one action marks a case and blocks its keys', async ({ page, secured: { cl
   expectedFailures.push(/ChangeLists/);
   await page.route('**/ChangeLists', (route) => route.abort(), { times: 1 });
   await button(page, 'Mark and block').click();
-  await expect(dialog).toContainText(`The case is marked as fraud, but card ${markup} is not blocked`);
+  await expect(dialog).toContainText(`The case is marked as fraud, but the block of card ${markup} has failed`);
   await button(page, 'Mark and block').click();
   await expect(dialog).toHaveCount(0);
   await expect(panel(page, 'Keys')).toContainText('innocent');

@@ -25,13 +25,7 @@ const restOfRange = /mask|prefix|cidr|bits|(?:\b|_)(?:len|length|to|end)(?:\b|_)
 export async function readListFile(file: Blob, { columns, cidr }: ListSpec): Promise<FileRow[]> {
   const text = await file.text();
   if (text.includes('\ufffd') || text.includes('\0')) throw new Error('The file is not text in UTF-8.');
-  const rows = columns
-    ? readCSV(
-        text,
-        columns.map(({ name }) => name),
-        cidr,
-      )
-    : readKeys(text);
+  const rows = columns ? readCSV(text, columns, cidr) : readKeys(text);
   if (!rows.length) throw new Error('The file has no rows.');
   return rows;
 }
@@ -57,18 +51,16 @@ function readKeys(text: string): FileRow[] {
   });
 }
 
-function readCSV(text: string, columns: string[], cidr?: boolean): FileRow[] {
-  const [first, ...records] = recordsOf(text);
-  const names = ['key', ...columns];
+function readCSV(text: string, columns: NonNullable<ListSpec['columns']>, cidr?: boolean): FileRow[] {
+  const separator = /[,;\t]/.exec(text)?.[0] ?? ',';
+  const [first, ...records] = recordsOf(text, separator);
+  const names = ['key', ...columns.map(({ name }) => name)];
+  const localNumbers = separator === ',' ? [] : columns.filter(({ type }) => /INT|DOUBLE/.test(type));
   const declaredAs = (title: string) =>
     names.includes(title) ? title : (names.find((name) => name.toLowerCase() === title.toLowerCase()) ?? title);
   const header = first?.cells.map((title) => declaredAs(title.trim())) ?? [];
   const missing = names.find((name) => header.filter((other) => other === name).length !== 1);
-  if (missing) {
-    // With other separators, 1.250 may mean either of two numbers.
-    const cause = /[;\t]/.test(header[0]) ? 'Separate values with commas.' : 'It must be the first line.';
-    throw new Error(`The header needs one column ${missing}, as in ${names.join(',')}. ${cause}`);
-  }
+  if (missing) throw new Error(`The first line must be a header with one column ${missing}, as in ${names.join(',')}.`);
   const rest = cidr && header.find((name) => !names.includes(name) && restOfRange.test(name));
   return records.map(({ cells, line }, i) => {
     if (cells.length !== header.length) throw new Error(`${placeOf(i, line)} does not have ${header.length} values.`);
@@ -76,13 +68,22 @@ function readCSV(text: string, columns: string[], cidr?: boolean): FileRow[] {
     if (rest && !key.includes('/')) {
       throw new Error(`${placeOf(i, line)}: write the key as in 203.0.113.0/24, or delete ${rest}.`);
     }
+    for (const { name } of localNumbers) values[name] = withDecimalPoint(values[name], placeOf(i, line));
     return { key, json: JSON.stringify(values), line };
   });
 }
 
+/** Reads a number from a file with semicolons or tabs, where a comma may be the decimal separator. */
+function withDecimalPoint(cell: string, place: string) {
+  if (/^\s*-?[1-9]\d{0,2}[.,]\d{3}\s*$/.test(cell)) {
+    throw new Error(`${place}: ${cell} may have decimals or a thousands separator. Save the file with commas.`);
+  }
+  return cell.replace(',', '.');
+}
+
 /** Returns the records of a CSV file that are not blank. */
-function recordsOf(text: string) {
-  const { data, errors } = Papa.parse<string[]>(text.replace(/\r\n?/g, '\n'), { delimiter: ',' });
+function recordsOf(text: string, delimiter: string) {
+  const { data, errors } = Papa.parse<string[]>(text.replace(/\r\n?/g, '\n'), { delimiter });
   let next = 1;
   const records = data.map((cells) => {
     const line = next;

@@ -22,7 +22,7 @@ export interface ListChange {
   name: string;
   key: string;
   /** The entry that the user has seen, or null for none. The server refuses the change if the key has another. */
-  seen?: Place;
+  seen: Place;
 }
 
 /** A key's entry on the block or allow list, or null. */
@@ -65,7 +65,7 @@ export async function changeList(app: string, { action, name, key, seen }: ListC
       action: `LIST_ACTION_${action.toUpperCase()}`,
       duration: hours ? `${hours * 3600}s` : undefined,
       shorten: shorten || undefined,
-      seen: seen === undefined ? undefined : { listed: !!seen, blocked: seen?.blocked, expireTime: seen?.expireTime },
+      seen: { listed: !!seen, blocked: seen?.blocked, expireTime: seen?.expireTime },
     });
   } catch (error) {
     const conflict = conflictOf(error);

@@ -1,6 +1,7 @@
 <script lang="ts">
   import Load from '../../components/Load.svelte';
   import { entityStoredAs, getApp } from '../../lib/apps';
+  import { showKey } from '../../lib/keys';
   import { Resource } from '../../lib/resource.svelte';
   import { go, link, param } from '../../lib/router';
   import Profile from './Profile.svelte';
@@ -28,7 +29,7 @@
     href={link('app', { name: app, tab: 'entities', entity })}
   >
     {entity}
-  </a><span class="muted">/</span><bdi>{key}</bdi>
+  </a><span class="muted">/</span><bdi>{showKey(key)}</bdi>
 </h1>
 <Load from={status}>
   {#snippet children({ active, pending })}

@@ -45,7 +45,7 @@
   const covered = new Resource((signal) => indirectEntries(of.app, entity, of.key, signal), following);
   let change = $state.raw<ListChange>();
   const offer = (action: ListChange['action']) =>
-    (change = { action, name: of.entity, key: of.key, seen: listed.value });
+    (change = { action, name: of.entity, key: of.key, seen: listed.value ?? null });
 </script>
 
 <div class="row">

@@ -25,7 +25,7 @@
     },
     { ...following, keep: true },
   );
-  const entry = $derived(listed.value?.entry);
+  const entry = $derived(listed.value?.entry ?? null);
   const action = $derived(entry?.blocked ? 'Unlist' : 'Block');
   let change = $state.raw<ListChange>();
 </script>

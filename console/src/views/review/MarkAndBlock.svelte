@@ -4,7 +4,7 @@
   import Confirm from '../../components/Confirm.svelte';
   import { Resource } from '../../lib/resource.svelte';
   import Duration from '../apps/Duration.svelte';
-  import { changeList, getListRows } from '../apps/lists';
+  import { changeList, Conflict, describePlace, getPlace, type Place } from '../apps/lists';
   import { appOf, type Case, type Details } from './cases';
   import { CaseChanged } from './verdicts.svelte';
 
@@ -22,32 +22,34 @@
   // The other keys, such as a shop, may be shared with genuine customers.
   const choices = $state(keys.map((k) => ({ ...k, chosen: k.entity === owner?.name && k.key === owner.key })));
   let hours = $state(0);
-  const allowed = new Resource((signal) =>
-    Promise.all(
-      keys.map(async ({ entity, key }) => {
-        const find = `${entity}/${key}`;
-        const { rows } = await getListRows({ app: appOf(c.source), list: 'allow_list', find }, signal);
-        return rows?.[0].key === find;
-      }),
-    ),
-  );
+  const app = appOf(c.source);
+  const listed = new Resource((signal) => Promise.all(keys.map((k) => getPlace(app, k.entity, k.key, signal))));
+  /** The keys' entries as the dialog shows them. A refusal replaces one. */
+  let places: Place[] = $derived(listed.value ?? keys.map(() => null));
 
   let [seen, marked] = [c, false];
+  const blocked: boolean[] = [];
+
+  async function block(i: number) {
+    const { entity: name, key } = keys[i];
+    await changeList(app, { action: 'Block', name, key, seen: places[i] }, hours).catch((error: Error) => {
+      if (error instanceof Conflict) places = places.with(i, error.present);
+      error.message = `The case is marked as fraud, but the block of ${name} ${key} has failed. ${error.message}`;
+      throw error;
+    });
+    blocked[i] = true;
+  }
 
   // The mark comes first, so that nothing is blocked if a colleague has decided otherwise.
   async function act() {
-    const chosen = choices.filter((choice) => choice.chosen);
-    if (!chosen.length) throw new Error('Choose a key to block.');
+    if (!choices.some((choice) => choice.chosen)) throw new Error('Choose a key to block.');
     if (!marked)
       await mark(seen).catch((error) => {
         if (error instanceof CaseChanged) seen = error.current;
         throw error;
       });
     marked = true;
-    for (const { entity, key } of chosen)
-      await changeList(appOf(c.source), { action: 'Block', name: entity, key }, hours).catch((error: Error) => {
-        throw new Error(`The case is marked as fraud, but ${entity} ${key} is not blocked: ${error.message}`);
-      });
+    for (const [i, choice] of choices.entries()) if (choice.chosen && !blocked[i]) await block(i);
     onblocked?.(c);
   }
 </script>
@@ -59,7 +61,11 @@
       <label class="wrap">
         <input type="checkbox" bind:checked={choice.chosen} />
         <span><span class="muted">{choice.role}</span> <bdi>{choice.key}</bdi></span>
-        {#if allowed.value?.[i]}<span class="warn">A block takes it off the allow list for good.</span>{/if}
+        {#if places[i]?.blocked}
+          <span class="muted">It is {describePlace(places[i])}.</span>
+        {:else if places[i]}
+          <span class="warn">A block takes it off the allow list for good.</span>
+        {/if}
       </label>
     {/each}
   </div>

@@ -5,6 +5,7 @@
   import Time from '../../components/Time.svelte';
   import { messageOf } from '../../lib/api';
   import { count, sentence } from '../../lib/format';
+  import { showKey } from '../../lib/keys';
   import { Resource } from '../../lib/resource.svelte';
   import { go, link, param } from '../../lib/router';
   import Outcome from '../review/Outcome.svelte';
@@ -59,7 +60,7 @@
       {#snippet head()}<th>Match</th><th>Type</th><th>App</th><th>Outcome</th><th class="number">Time</th>{/snippet}
       {#snippet row({ app, name, text, what, outcome, time, href })}
         <tr class="pick">
-          <td class="wrap"><a {href}>{name} <bdi>{text}</bdi></a></td>
+          <td class="wrap"><a {href}>{name} <bdi>{showKey(text)}</bdi></a></td>
           <td>{sentence(what)}</td>
           <td data-label="App">{app}</td>
           <td>
