@@ -149,6 +149,8 @@ const scenarios: Record<string, (page: Page, app: string, client: Client) => Pro
 
   async Form(page, app) {
     await page.goto(url('grain', { name: `probe/${app}`, tab: 'event', type: 'Append' }));
+    await page.getByLabel('Edit as JSON').check();
+    await page.getByRole('main').getByRole('textbox').fill('{"value": 1}');
     await expectOnce(button(page, 'Send event'), 'Ask');
     await loseResponse(page, 'Ask');
     await button(page, 'Send event').click();
