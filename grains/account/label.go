@@ -123,6 +123,9 @@ func (g logic) resolveLabel(t *grains.Turn, l ledger, c charge, e *accountv1.Lab
 	default:
 		label.Attempt = e.Attempt && g == current
 	}
+	if isVerdict(t) { // its case knows only the time of the Authorize, and nobody would see a rejection
+		label.LabelledAtMicros = max(label.LabelledAtMicros, label.AtMicros)
+	}
 	switch {
 	case e.Merchant != "" && e.Merchant != label.Merchant:
 		return nil, wrongMerchant(e.TransactionId, label.Merchant, e.Merchant)

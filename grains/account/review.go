@@ -45,7 +45,7 @@ func labelledOrLate(t *grains.Turn, s *accountv1.Account, e *accountv1.Labelled)
 	l, id := ledgerOf(s), hash64(e.TransactionId)
 	c := l.find(id)
 	known := c != nil || l.dispute(id) != nil || l.attempt(id) != nil
-	if sender, _ := t.Sender(); sender.Kind == review.KindName && known {
+	if isVerdict(t) && known {
 		e.Merchant = "" // the charge may name another merchant than its Authorize did
 	}
 	latest, at := currentLabel(s, l, c, id), t.EventTime().UnixMicro()
@@ -57,6 +57,12 @@ func labelledOrLate(t *grains.Turn, s *accountv1.Account, e *accountv1.Labelled)
 		t.Send(review.Grain(l.ReviewKeys[i]), &entityv1.MarkReview{Fraud: e.Fraud, Time: at, Late: true})
 	}
 	return nil
+}
+
+// isVerdict reports whether a label comes from a case. Cases send none before version 7.
+func isVerdict(t *grains.Turn) bool {
+	sender, _ := t.Sender()
+	return sender.Kind == review.KindName
 }
 
 // markReview passes a label on to its transaction's case, if there is one.

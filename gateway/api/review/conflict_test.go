@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -172,6 +173,22 @@ func TestEarlierChargebackReopensAGenuineCase(t *testing.T) {
 		d.await("a:fraud:anonymous")
 		testkit.Eventually(d.T, "the label", isFraud)
 	})
+}
+
+func TestVerdictReachesAChargeWhoseClockIsAhead(t *testing.T) {
+	d := start(t)
+	d.declineLargeAmounts()
+	d.ask("account/ada", &accountv1.Authorize{TransactionId: "a", Merchant: "m", AmountCents: 500},
+		&accountv1.Decision{}, 1)
+	inAMinute := time.Now().Unix() + 60 - 1e9
+	d.ask("account/ada", &accountv1.Charged{TransactionId: "a", Merchant: "m", AmountCents: 500}, nil, inAMinute)
+	c := d.await("a:open")[0]
+	for want, state := range []pb.State{genuine, fraudulent} {
+		d.markWithNote(c, state, "")
+		if got := d.frauds("ada"); int(got) != want {
+			t.Errorf("after %v, the account has %d frauds, want %d", state, got, want)
+		}
+	}
 }
 
 func TestEarlierChargebackReopensAVerdictThatSentNoLabel(t *testing.T) {
