@@ -6,7 +6,7 @@
   import { listKinds, setKinds } from './lib/kinds';
   import { signOut } from './lib/oidc';
   import { Resource } from './lib/resource.svelte';
-  import { may, mayOnSomeApp, mayOnSomeKind, mayReadSomeStream } from './lib/roles';
+  import { may, mayOnSomeApp, mayOnSomeKind, mayReadGrains, mayReadSomeStream, mayRecommend } from './lib/roles';
   import { param, view } from './lib/router';
   import { session } from './lib/session.svelte';
   import { theme, toggleTheme } from './lib/theme.svelte';
@@ -73,8 +73,8 @@
         outcomes: readsApps,
         review: readsApps || may('read', 'account'),
         apps: true,
-        model: readsApps || may('read', 'account') || may('read', 'merchant'),
-        recommendations: readsApps || may('read', 'user'),
+        model: readsApps || mayReadGrains('granary.monitor'),
+        recommendations: readsApps || mayRecommend(),
       },
       Streams: { tail: mayReadSomeStream(), subscriptions: mayReadSomeStream(), 'dead-letters': readsGrains },
     };

@@ -89,11 +89,14 @@ function trackRequests(page: Page) {
 
 /** Each role, with links that it must be offered. */
 const roles: Record<string, RegExp[]> = {
-  admin: [/^new-app/, /^tail .*app\.actors/, /^follow/],
+  admin: [/^new-app/, /^tail .*app\.actors/, /^policy/],
   read: [/^cluster/, /^grain .*probe/, /^actor /],
   monitor: [/^cluster/],
   publish: [/^app .*club/],
   'read:account': [/^review/, /^grain .*account/],
+  'read:merchant': [/^model/, /^policy/],
+  'read:user': [/^grain .*user/],
+  'read:user read:product': [/^recommendations user/],
   'publish:account': [/^apps/],
   'admin:probe': [/^dead-letters/],
   'read:stream/orders': [/^tail/],
@@ -110,7 +113,7 @@ const roles: Record<string, RegExp[]> = {
 for (const [role, expected] of Object.entries(roles)) {
   test(`every link works for ${role}`, async ({ page, signIn }) => {
     test.slow();
-    await signIn(role);
+    await signIn(...role.split(' '));
     const settled = trackRequests(page);
     await page.goto('./');
     await expect(page.getByRole('navigation', { name: 'Views' })).toBeVisible();
@@ -132,6 +135,6 @@ for (const [role, expected] of Object.entries(roles)) {
         if (isView && !links.has(shapeOf(address))) links.set(shapeOf(address), { href: address.href, from: href });
       }
     }
-    expect([...links.keys()]).toEqual(expect.arrayContaining(expected.map((shape) => expect.stringMatching(shape))));
+    expect(expected.filter((shape) => ![...links.keys()].some((offered) => shape.test(offered)))).toEqual([]);
   });
 }

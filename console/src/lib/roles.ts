@@ -47,6 +47,9 @@ const helperKinds = Object.entries({
 export const mayReadGrains = (kind: string, prefix = '') =>
   mayOnGrains('read', kind, prefix) || helperKinds.some(([by, helpers]) => helpers.includes(kind) && may('read', by));
 
+/** A user's built-in recommendations also read products. */
+export const mayRecommend = () => may('read', 'user') && may('read', 'product');
+
 export const mayReadSomeOf = (kind: string) => mayReadGrains(kind) || (belongsToApps(kind) && ownApps().length > 0);
 
 /** Entities and actors take events only through their app, and other reserved kinds only from an admin. */

@@ -6,7 +6,7 @@
   import { type App, callApps } from '../../lib/apps';
   import { percent } from '../../lib/format';
   import { Resource } from '../../lib/resource.svelte';
-  import { may, mayOnSomeApp } from '../../lib/roles';
+  import { may, mayOnSomeApp, mayReadGrains } from '../../lib/roles';
   import { go, link } from '../../lib/router';
 
   const list = new Resource((signal) => callApps<{ apps?: App[] }>('ListApps', {}, signal), { every: 5 });
@@ -50,7 +50,7 @@
     {/snippet}
   </Load>
 </Panel>
-{#if may('read', 'account') || may('read', 'merchant') || may('read', 'granary.policy')}
+{#if mayReadGrains('granary.policy')}
   <Panel title="Built in">
     <p class="pad">The <a href="policy">fraud policy</a> has the thresholds, lists and rules of the kind account.</p>
   </Panel>

@@ -50,8 +50,12 @@
             onapplied={policy.reload}
           />{/snippet}
       </Load>
-    {:else}
+    {:else if may('read', 'stream/fraud.decisions') && may('read', 'stream/fraud.alerts')}
       <PolicyHits />
+    {:else}
+      <p class="notice muted">
+        The hit rates need the roles <code>read:stream/fraud.decisions</code> and <code>read:stream/fraud.alerts</code>.
+      </p>
     {/if}
   {/snippet}
 </Load>

@@ -4,7 +4,7 @@
   import { isTransient } from '../../lib/api';
   import { callApps, readableApps } from '../../lib/apps';
   import { Resource } from '../../lib/resource.svelte';
-  import { may } from '../../lib/roles';
+  import { mayReadGrains } from '../../lib/roles';
   import { param } from '../../lib/router';
   import Held from '../apps/Held.svelte';
   import Quality from '../apps/Quality.svelte';
@@ -23,7 +23,7 @@
   );
   const sources = $derived([
     ...(apps.value ?? []).map((a) => `app/${a.name}`),
-    ...(may('read', builtIn) ? [builtIn] : []),
+    ...(mayReadGrains('granary.monitor') ? [builtIn] : []),
   ]);
   // Only the built-in model has pages.
   const source = $derived(param('source') || (param('page') ? builtIn : sources[0]));

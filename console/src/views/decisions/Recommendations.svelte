@@ -4,7 +4,7 @@
   import { isTransient } from '../../lib/api';
   import { readableApps } from '../../lib/apps';
   import { Resource } from '../../lib/resource.svelte';
-  import { may } from '../../lib/roles';
+  import { mayRecommend } from '../../lib/roles';
   import { param } from '../../lib/router';
   import AppRecommendations from './AppRecommendations.svelte';
   import UserRecommendations from './UserRecommendations.svelte';
@@ -14,7 +14,7 @@
   const noApps = (error: unknown) => (isTransient(error) ? Promise.reject(error) : []);
   const apps = new Resource((signal) => readableApps(signal).catch(noApps), { every: 10 });
   const ranking = $derived(apps.value?.filter((a) => a.active.spec?.rank) ?? []);
-  const sources = $derived([...ranking.map((a) => `app/${a.name}`), ...(may('read', builtIn) ? [builtIn] : [])]);
+  const sources = $derived([...ranking.map((a) => `app/${a.name}`), ...(mayRecommend() ? [builtIn] : [])]);
   // The links of earlier releases have a user and no source.
   const linked = param('user') && builtIn;
   const source = $derived(param('source') || linked || sources.at(0));

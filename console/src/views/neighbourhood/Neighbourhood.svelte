@@ -31,9 +31,10 @@
 {#snippet card({ key, frauds, total, suspicious, collapsed, omitted, gap }: Node)}
   {const entity = $derived(splitKey(key))}
   {const others = $derived(around.value?.others.get(key))}
+  {const href = $derived(entityLink(source, entity))}
   <p class="key">
     <span class="muted">{entity.name}</span>
-    <a class="clip" href={entityLink(source, entity)} title={entity.key}>{entity.key}</a>
+    <svelte:element this={href ? 'a' : 'span'} class="clip" {href} title={entity.key}>{entity.key}</svelte:element>
   </p>
   <div class="row notes">
     {#if frauds}

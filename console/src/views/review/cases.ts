@@ -3,6 +3,7 @@ import { call } from '../../lib/api';
 import { type AppVersion, callApps, getApp, type Holdout } from '../../lib/apps';
 import { clock, decimal, inMinorUnits, integer, money, plainAmount } from '../../lib/format';
 import type { Int64, Paged } from '../../lib/messages';
+import { mayReadGrains } from '../../lib/roles';
 import { link } from '../../lib/router';
 
 export interface Entity {
@@ -147,9 +148,10 @@ export function amountText({ source, amount, amountField = '', currency = '' }: 
 /** Returns the name of a source's app, or '' for the accounts. */
 export const appOf = (source: string) => source.split('/')[1] ?? '';
 
-export function entityLink(source: string, { name, key }: Entity): string {
+/** Returns undefined for a grain that the user may not read. */
+export function entityLink(source: string, { name, key }: Entity) {
   const app = appOf(source);
-  if (!app) return link('grain', { name: `${name}/${key}` });
+  if (!app) return mayReadGrains(name) ? link('grain', { name: `${name}/${key}` }) : undefined;
   // A key from before the entity's key changed has a grain, but no profile.
   if (name.includes('@')) return link('grain', { name: `granary.entity/${app}/${name.replace(/@0$/, '')}/${key}` });
   return link('entity', { app, entity: name, key });
