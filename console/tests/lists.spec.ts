@@ -75,7 +75,7 @@ test('a change of one column keeps the others, also those of a colleague', async
   }
   await dialog(page).getByLabel('note').fill('mine');
   await dialog(other).getByLabel('limit').fill('50');
-  await button(other, 'Save').click();
+  await other.keyboard.press('Enter');
   await expect(dialog(other)).toHaveCount(0);
   await button(page, 'Save').click();
   await expect(dialog(page).getByRole('alert')).toContainText(/br now has limit “50”, note “old”.* by .*colleague/);

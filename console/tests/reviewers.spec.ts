@@ -92,6 +92,48 @@ test('a verdict overrules a colleague only on purpose', async ({
   await expect(rows(other).filter({ hasText: 'p2' })).toHaveText(/fraud$/);
 });
 
+test('a verdict does not overrule a change that was out of view, and notes stay apart', async ({
+  page,
+  secured,
+  signIn,
+  colleague,
+  expectedFailures,
+}) => {
+  expectedFailures.push(/400 .*MarkCase/);
+  const app = 'scrolled';
+  await seed(secured.client, app, {}, {}, {});
+  await signIn(`analyst:app/${app}`);
+  const other = await colleague(`analyst:app/${app}`);
+  await page.clock.install();
+  for (const tab of [page, other]) {
+    await tab.goto('review');
+    await open(tab, 'p0');
+  }
+  await page.getByLabel('Note').fill('Only for p0');
+  await panel(page, 'Event').click();
+  await mark(other, 'fraud');
+  await expect(page.getByText('key:colleague has marked p0 as fraud.')).not.toBeInViewport();
+  await expect(timeline(page)).toHaveCount(2);
+  await page.clock.fastForward(10_000);
+  await page.keyboard.press('g');
+  await expect(page.getByRole('alert')).toContainText('Your verdict was not stored');
+  await expect(page.getByRole('alert')).toBeInViewport();
+
+  for (const id of ['p1', 'p2']) await page.getByLabel(`Select ${id}`).check();
+  await expect(page.getByLabel('Note')).toHaveValue('');
+  await page.getByLabel('Note').fill('For both');
+  await open(other, 'p1');
+  await mark(other, 'fraud');
+  await expect(rows(page).filter({ hasText: 'p1' })).toHaveText(/fraud$/);
+  await button(page, 'Mark 2 as genuine').click();
+  await expect(page.getByRole('alert')).toContainText(/Marked 1 case as genuine.*marked p1 as fraud/);
+  await page.getByLabel('Select p1').uncheck();
+  await expect(page.getByLabel('Note')).toHaveValue('Only for p0');
+
+  await page.goto(url('entity', { app, entity: 'card', key: 'c2' }));
+  await expect(page.getByRole('list', { name: 'Labels' })).toHaveText('not fraud');
+});
+
 test("a decision's page follows a colleague", async ({ page, secured, signIn, colleague, expectedFailures }) => {
   const app = 'pages';
   await seed(secured.client, app, {}, { cents: 5 });

@@ -41,6 +41,11 @@
     dialog?.close();
   }
 
+  function onkeydown(event: KeyboardEvent) {
+    const isText = (event.target as Element).matches('input:not([type=checkbox], [type=radio], [type=file])');
+    if (event.key === 'Enter' && isText && !event.isComposing) void action.run(confirm);
+  }
+
   function cancel(event: Event) {
     event.preventDefault();
     if (sending) return;
@@ -54,6 +59,7 @@
   aria-label={title}
   bind:this={dialog}
   oncancel={cancel}
+  {onkeydown}
   onclose={() => (sending ? dialog.showModal() : onclose())}
 >
   <div class="stack">

@@ -12,11 +12,11 @@
   const { app, event, stats, dates }: { app: App; event: string; stats: DayStats[]; dates: Dates } = $props();
   const { outcomes, days, total } = $derived(arrange(stats, dates));
   const x = $derived(days.map((d) => Date.parse(d.date) / 1000));
-  // The most frequent outcome would flatten the others.
+  // An outcome that dominates would flatten the others.
   const shares = $derived(
     outcomes
       .map(({ name }, i) => ({ label: name, values: days.map((d) => (d.total ? d.counts[i] / d.total : null)) }))
-      .slice(outcomes.length > 1 ? 1 : 0),
+      .slice(outcomes.length > 1 && outcomes[0].count > 0.8 * total ? 1 : 0),
   );
   const week = 7 * 86_400;
   const applied = (date: string) => app.history?.filter((v) => v.applyTime.startsWith(date)).map((v) => v.number) ?? [];

@@ -44,7 +44,10 @@
 
   async function prepare(signal: AbortSignal) {
     if (!chosen) throw new Error('Choose a file.');
-    const [{ rows, keys }, { size = 0 }] = [await chosen, seen];
+    const { rows, keys } = await chosen.catch(() =>
+      Promise.reject(new Error('Correct the file, and choose it again.')),
+    );
+    const { size = 0 } = seen;
     halves = size >= guardedRows && 2 * keys < size;
     if (halves && !shrink) {
       throw new Error(`The list has ${count(size, 'row')}, but the file has only ${count(keys, 'key')}.`);

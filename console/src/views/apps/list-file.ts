@@ -24,7 +24,8 @@ const restOfRange = /mask|prefix|cidr|bits|(?:\b|_)(?:len|length|to|end)(?:\b|_)
 
 export async function readListFile(file: Blob, { columns, cidr }: ListSpec): Promise<FileRow[]> {
   const text = await file.text();
-  if (text.includes('\ufffd') || text.includes('\0')) throw new Error('The file is not text in UTF-8.');
+  if (text.includes('\ufffd') || text.includes('\0'))
+    throw new Error('The file is not text in UTF-8. In a spreadsheet, save it as “CSV UTF-8”.');
   const rows = columns ? readCSV(text, columns, cidr) : readKeys(text);
   if (!rows.length) throw new Error('The file has no rows.');
   return rows;
@@ -60,7 +61,10 @@ function readCSV(text: string, columns: NonNullable<ListSpec['columns']>, cidr?:
     names.includes(title) ? title : (names.find((name) => name.toLowerCase() === title.toLowerCase()) ?? title);
   const header = first?.cells.map((title) => declaredAs(title.trim())) ?? [];
   const missing = names.find((name) => header.filter((other) => other === name).length !== 1);
-  if (missing) throw new Error(`The first line must be a header with one column ${missing}, as in ${names.join(',')}.`);
+  if (missing)
+    throw new Error(
+      `The header needs one column ${missing}. The first line must name the columns: ${names.join(',')}.`,
+    );
   const rest = cidr && header.find((name) => !names.includes(name) && restOfRange.test(name));
   return records.map(({ cells, line }, i) => {
     if (cells.length !== header.length) throw new Error(`${placeOf(i, line)} does not have ${header.length} values.`);

@@ -67,6 +67,8 @@
     <tr>
       <td class="muted"><Time at={time} /></td>
       {#if stored}
+        {const usual = $derived(spec.decide?.find((d) => d.name === stored.type)?.otherwise)}
+        {const isUnusual = $derived(decision && decision.outcome !== usual)}
         <td class="wrap">
           {stored.type}
           {#if id && (decision || marks.length) && !stored.ranked}<a href={decisionLink(of.app, stored.type, id)}>
@@ -80,13 +82,13 @@
               list of {count(items.length, 'item')}
             </a>
           {:else if decision}
-            {const isUsual = $derived(spec.decide?.find((d) => d.name === stored.type)?.otherwise === decision.outcome)}
-            <span class={['badge', isUsual ? 'muted' : 'warn']}>{decision.outcome}</span>
+            <span class={['badge', isUnusual ? 'warn' : 'muted']}>{decision.outcome}</span>
             {#if decision.rule}<span class="muted">by {decision.rule}</span>{/if}
             {#if decision.stopped}<span class="badge muted">stopped</span>{/if}
             {#if decision.holdout}<span class="badge warn">held out from {decision.holdout.outcome}</span>{/if}
           {/if}
-          {#if marks.length}<News app={of.app} {spec} {event} />{/if}
+          <!-- A verdict of genuine changes no feature, and so leaves no mark. -->
+          {#if marks.length || (isUnusual && id)}<News app={of.app} {spec} {event} />{/if}
         </td>
         <td class="wrap">
           <ul class="row">

@@ -16,8 +16,9 @@
 {#if news.value?.length}
   <ol class="row" aria-label="Labels">
     {#each news.value as { name, value, amount, item }, i (i)}
-      <li class={['badge', value ? 'warn' : 'muted']}>
-        {value ? name : `not ${name}`}
+      {const corrected = $derived(news.value.slice(i).some((later) => later.name === name && !later.value !== !value))}
+      <li class={['badge', value && !corrected ? 'warn' : 'muted']}>
+        <svelte:element this={corrected ? 's' : 'span'}>{value ? name : `not ${name}`}</svelte:element>
         {#if item}<bdi>{item}</bdi>{/if}
         {#if amount}<bdi>{withUnit({ doubleValue: amount }, amountUnit(spec, name), currency)}</bdi>{/if}
       </li>

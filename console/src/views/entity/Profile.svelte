@@ -13,7 +13,7 @@
   import { param } from '../../lib/router';
   import ChangeList from '../apps/ChangeList.svelte';
   import { following, getPlace, indirectEntries, type ListChange } from '../apps/lists';
-  import { featureText } from '../review/units';
+  import { featureText, isUnconverted, unitOf } from '../review/units';
   import Events from './Events.svelte';
   import { describe, type Key, readFeatures } from './features';
   import LastRow from './LastRow.svelte';
@@ -33,11 +33,11 @@
   const current = new Resource((signal) => readFeatures(of, signal), { every: 5 });
   const recent = new Resource((signal) => recentEvents(of.app, grain, pageToken, signal));
   // Features add up amounts without conversion, so they get a currency only if the recent events agree on one.
-  const currency = $derived.by(() => {
+  const currencies = $derived.by(() => {
     const stored = recent.value?.events.flatMap((e) => e.stored ?? []) ?? [];
-    const all = new Set(stored.map(({ type, json }) => currencyOfEvent(spec, type, json)).filter(Boolean));
-    return all.size === 1 ? [...all][0] : '';
+    return [...new Set(stored.map(({ type, json }) => currencyOfEvent(spec, type, json)).filter(Boolean))];
   });
+  const currency = $derived(currencies.length === 1 ? currencies[0] : '');
   const listed = new Resource(
     async (signal) => (listable ? getPlace(of.app, of.entity, of.key, signal) : undefined),
     following,
@@ -94,6 +94,9 @@
             <td class="wrap">
               <bdi>{reading ? featureText(feature, spec, reading.value, currency) : '–'}</bdi>
               {#if reading?.doubt}<span class="badge warn">{reading.doubt}</span>{/if}
+              {#if currencies.length > 1 && isUnconverted(unitOf(feature, spec))}
+                <span class="badge warn">mixes {currencies.join(', ')} without conversion</span>
+              {/if}
             </td>
             <td class="wrap muted">{describe(feature)}</td>
           </tr>

@@ -64,6 +64,7 @@
         sum('fraud_count') - sum('mature_fraud_count'),
         sum('passed_count') - sum('mature_count'),
       )}
+      {#if otherwiseFalse}{@render rate('Together, so far', sum('fraud_count'), sum('passed_count'))}{/if}
       <div>
         <dt>Left out: stopped{unless ? ` or ${unless}` : ''}</dt>
         <dd>

@@ -152,7 +152,7 @@
       {/if}
       {#if c.name || label}
         <dt>Marking</dt>
-        <dd>{label ? `Sends the label ${label}, from which models learn` : 'Sends no label for this event'}</dd>
+        <dd>{label ? `Sends the label ${label}` : 'Sends no label for this event'}</dd>
       {/if}
     </dl>
   </div>

@@ -68,6 +68,10 @@
     partial = undefined;
     untrack(() => [kept.cases, checked].forEach((cases) => cases.clear()));
   });
+  // A selected case stays in the list after a colleague's verdict, which then refuses this reviewer's.
+  $effect(() => {
+    for (const c of checked.values()) untrack(() => kept.cases.has(c.name) || kept.add(c));
+  });
   const rows = $derived.by(() => {
     const listed = [...kept.cases.values(), ...((list.value ?? partial)?.cases ?? [])];
     if (listed.some((c) => c.name === current?.name)) listed.push(current!);
@@ -110,7 +114,7 @@
     void name; // an error is about the case that was on the screen
     marking.error = undefined;
   });
-  /** A case that has left the list is not marked, because someone else has resolved it. */
+  /** A case that has left the list is not marked, because it was deleted. */
   const chosen = $derived([...checked.values()].filter((c) => rows.some((row) => row.name === c.name)));
   /** A case stays in the list after its verdict, which "select all" must not overturn. */
   const selectable = $derived(wanted === 'open' ? rows.filter(api.isOpen) : rows);
@@ -144,12 +148,13 @@
     if (blockable && !marking.busy) blocking = { ...details.value!, case: targets[0] };
   }
 
-  /** While cases are selected, the note is for all of them, and stays when another case is shown. */
-  let noted = $state(untrack(() => name));
-  $effect(() => {
-    if (!chosen.length) noted = name;
-  });
+  /** The selected cases share a note, which is separate from that of the case on the screen. */
+  const selection = 'selection';
+  const noted = $derived(checked.size ? selection : name);
   const note = new Note(() => noted);
+  $effect(() => {
+    if (!checked.size) untrack(() => note.set(selection, ''));
+  });
 
   async function send(c: api.Case, as: api.Mark) {
     try {
@@ -296,7 +301,7 @@
       </span>
     </div>
     <p class="hidden" role="status">{announcement}</p>
-    <Problem error={marking.error} />
+    <Problem error={marking.error} reveal />
     {#if verdicts.news}<p class="notice warn" role="status">{verdicts.news}</p>{/if}
     {#if details.value}
       <Case details={details.value} />
@@ -328,9 +333,9 @@
   .actions > :global(button),
   .actions > input {
     flex: 1 1 150px;
-    min-width: 0;
   }
   .actions > input {
+    min-width: 0;
     flex-basis: 120px;
   }
   .actions > :global(.dismiss) {

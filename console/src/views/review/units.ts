@@ -73,6 +73,8 @@ function currencyOf(unit: string, ofEvent: string): string | undefined {
 }
 
 export const isMinor = (unit = '') => currencyOf(unit, '') !== undefined;
+/** Reports whether a unit is the minor one of each event's own currency. */
+export const isUnconverted = (unit = '') => currencyOf(unit, '') === '';
 const isMajor = (unit = '') => unit.endsWith('major');
 
 /**

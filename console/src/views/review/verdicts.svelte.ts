@@ -1,12 +1,8 @@
 // A verdict names the revision of its case that the reviewer has seen, so that it replaces no other one unnoticed.
 import { untrack } from 'svelte';
-import { SvelteSet } from 'svelte/reactivity';
 import { ApiError } from '../../lib/api';
 import { words } from '../../lib/format';
 import { type Case, getCase, isOpen, type Mark, markCase, subjectOf, toState } from './cases';
-
-/** A change that appears just before a key is pressed has not been read. */
-const readingMillis = 1000;
 
 /** Says who has given a case its state. */
 export function changeText(c: Case): string {
@@ -32,43 +28,35 @@ export function reasonsOf(errors: Error[]): string {
 }
 
 const identityOf = (c?: Case) => c && JSON.stringify(subjectOf(c));
-const versionOf = (c?: Case) => c && `${identityOf(c)} ${c.revision}`;
+const revisionOf = (c?: Case) => BigInt(c?.revision ?? 0);
 
 /** Gives verdicts, and tracks what the reviewer has seen of the case on the screen. */
 export class Verdicts {
-  /** The case on the screen, as the reviewer has last had time to read it. */
+  /**
+   * The case on the screen, as the reviewer has opened it, marked it, or been shown it by a refusal. A later change
+   * does not count as seen, because its notice may be scrolled out of view or have only just appeared.
+   */
   seen = $state.raw<Case>();
   #shown: () => Case | undefined;
-  /** The versions that need no notice: the reviewer has opened them, made them, or been refused because of them. */
-  #expected = new SvelteSet<string | undefined>();
   #pending = $state(0);
 
   constructor(shown: () => Case | undefined) {
     this.#shown = shown;
-    const version = $derived(versionOf(shown()));
     $effect(() => {
-      void version;
-      const c = untrack(shown);
-      if (identityOf(c) !== identityOf(untrack(() => this.seen))) return untrack(() => this.#accept(c));
-      const timer = setTimeout(() => this.#expected.has(version) || (this.seen = c), readingMillis);
-      return () => clearTimeout(timer);
+      const c = shown();
+      if (identityOf(c) !== identityOf(untrack(() => this.seen))) this.seen = c;
     });
   }
 
   /** Describes a change that someone else has made while the case was on the screen. */
   get news(): string {
     const c = this.#shown();
-    const isNews = c && identityOf(c) === identityOf(this.seen) && !this.#expected.has(versionOf(c));
+    const isNews = c && identityOf(c) === identityOf(this.seen) && revisionOf(c) > revisionOf(this.seen);
     return isNews && !this.#pending ? changeText(c) : '';
   }
 
-  #accept(c?: Case) {
-    this.seen = c;
-    this.#expected.add(versionOf(c));
-  }
-
   #acceptIfShown(c: Case) {
-    if (identityOf(c) === identityOf(this.seen)) this.#accept(c);
+    if (identityOf(c) === identityOf(this.seen)) this.seen = c;
     return c;
   }
 
