@@ -134,7 +134,7 @@ test('a case reads as sentences of the version that decided', async ({ page, sec
   expect(marks).toBe(0);
 
   await page.goto(url('entity', { app, entity: 'card', key: markup }));
-  await expect(page.getByText('totals adjusted by a label')).toHaveCount(2);
+  await expect(page.getByRole('list', { name: 'Labels' })).toHaveText(['voided', /^fraud\s*returned\s*2.50$/]);
   await expectPresentable(page, 'entity-adjusted');
 });
 

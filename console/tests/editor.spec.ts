@@ -56,10 +56,32 @@ test('two people edit one file', async ({ page, secured, signIn, colleague, expe
   await expect(other.getByRole('dialog')).toContainText('This replaces version 4');
   await apply(page, 5);
   await expect(other.getByText('version 5 is active')).toBeVisible();
+  await expect(other.getByRole('dialog')).toContainText('Version 5 is new since you opened this dialog');
   await button(other, 'Roll back').click();
   await expect(other.getByRole('dialog')).toContainText('is at version 5, not 4');
   await expectPresentable(other, 'editor-stale-rollback');
   expect(await stored()).toBe(`# theirs\n${similar(2, 6)}`);
+});
+
+test("a person's tabs share a draft, and its dialog names the fields that it drops", async ({
+  page,
+  context,
+  secured,
+  signIn,
+}) => {
+  const name = 'tabbed';
+  const source = `app: ${name}\nevents: {order: {fields: {card: string, shop: string}}}
+entities: {card: {key: card, features: {orders: {count: order}}}}\n`;
+  await secured.client.call('app.v1.AppService/ApplyApp', { source });
+  await signIn(`admin:app/${name}`);
+  await page.goto(url('app', { name, tab: 'edit' }));
+  const [second] = await Promise.all([context.waitForEvent('page'), page.evaluate(() => void open(location.href))]);
+  await expect(second.getByLabel('File in YAML')).toHaveValue(source);
+  const edited = source.replace(', shop: string', '');
+  await page.getByLabel('File in YAML').fill(edited);
+  await expect(second.getByLabel('File in YAML')).toHaveValue(edited);
+  await button(page, 'Apply…').click();
+  await expect(page.getByRole('dialog')).toContainText('New events no longer store order.shop');
 });
 
 test('a script has numbered lines, and no discarded edit of it returns', async ({
@@ -84,10 +106,7 @@ test('a script has numbered lines, and no discarded edit of it returns', async (
   await expect(panel(page, 'Unused script member.star')).toContainText('# edited');
   await expectPresentable(page, 'editor-new-script');
 
-  await page.evaluate(() =>
-    Object.keys(sessionStorage).forEach((k) => /draft/.test(k) && sessionStorage.removeItem(k)),
-  );
-  await page.reload(); // as in a new tab
+  await page.reload();
   await button(page, 'Discard draft…').click();
   await button(page, 'Discard').click();
   await expect(script).toHaveValue(text);

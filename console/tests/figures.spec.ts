@@ -152,6 +152,14 @@ test('a chart has a line for each group', () => {
   expect(lines(`${a} p1 1`, `${b} p2 3`)).toEqual(['z: 1,3']);
   expect(lines(`${a} 1`, `${a} 2`, `${b} 3`)).toEqual(['y: 1,2,3']);
   expect(lines(`tea ${a} 1`, `pie ${b} 3`)).toBeUndefined();
+
+  const missing = (...times: string[]) => {
+    const rows = times.map((time, i) => [time, `shop${i % 2}`].map((text): Cell => ({ kind: 'text', text })));
+    const cells = rows.map((row): Cell[] => [...row, { kind: 'number', text: '1' }]);
+    return linesOf([{}, {}, {}], cells, [false, false, true])!.missing;
+  };
+  expect(missing('2026-03-01', '2026-03-02', '2026-03-03'), 'a day without a row is a gap').toBeNull();
+  expect(missing('2026-03-01 10:01', '2026-03-01 10:02', '2026-03-01 10:03')).toBeUndefined();
 });
 
 async function run(page: Page, statement: string) {
@@ -224,7 +232,7 @@ test('a sold-out item, a dear one, one of another category and an unknown key ge
   for (const [item, answer] of Object.entries({
     stove: /item.stock 0 <= 0/,
     kayak: /item.price 900 > 100 \(max_price\)/,
-    kajak: /is not in the list.\s*There is no such item: no event names this key.\s*$/,
+    kajak: /is not in the list.\s*There is no such item: no event names this key as an item.\s*$/,
     pan: /item.category "kitchen" != "camping".*No source offers it: item.category "kitchen" does not match/s,
   })) {
     await why.getByLabel('Item').fill(item);

@@ -99,7 +99,7 @@ test('a key signs in with its roles until it is revoked', async ({ page, secured
   await screenshot(page, 'denied');
 
   await page.goto(secured.ui + 'review');
-  await expect(panel(page, 'Cases')).toContainText('You can read no source of cases');
+  await expect(panel(page, 'Cases')).toContainText('There is no app that you can read');
 
   await page.goto(secured.ui + url('grain', { name: 'probe/1', tab: 'event' }));
   await button(page, 'Send event').click();

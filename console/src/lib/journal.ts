@@ -62,12 +62,13 @@ export async function awaitRecord(
 }
 
 /** Returns how a turn ended. An actor's turn is folded even if its script fails or rejects the call. */
-export function outcomeOf({ outcome, reason, value }: HistoryRecord) {
+export function outcomeOf({ outcome, reason, value, headers }: HistoryRecord) {
+  const retryOf = headers?.['granary-retry-of'];
   const script: { status?: string; reason?: string } | undefined =
     value?.type === 'granary.actor.v1.Outcome' ? value.payload : undefined;
   return script?.status === 'STATUS_FAILED' || script?.status === 'STATUS_REJECTED'
-    ? { name: words(script.status, 'STATUS_'), reason: script.reason }
-    : { name: words(outcome, 'RECORD_OUTCOME_'), reason };
+    ? { name: words(script.status, 'STATUS_'), reason: script.reason, retryOf }
+    : { name: words(outcome, 'RECORD_OUTCOME_'), reason, retryOf };
 }
 
 /** Looks for a record around a journal time. It goes both ways, because the clocks of shards differ. */

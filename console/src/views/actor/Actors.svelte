@@ -15,6 +15,10 @@
 </script>
 
 {#if linkedText !== undefined}
+  <p class="muted">
+    This is the active version's script. If it has changed since the error, find that one under
+    <a href={link('app', { name: app, tab: 'versions' })}>Versions</a>.
+  </p>
   <Panel title="Script {linked}"><Listing text={linkedText} marked={Number(param('line'))} /></Panel>
 {:else if linked}
   <p class="notice warn">

@@ -17,13 +17,13 @@ function isJson(text: string) {
 }
 
 /**
- * Returns a call's arguments. A value that is not JSON is a string, and an empty one is left out. `further` has more of
+ * Returns a call's arguments. A value that is not JSON is a trimmed string, and an empty one is left out. `further` has more of
  * them as an object.
  */
 export function argumentsOf(values: [name: string, text: string][], further: string): string {
   const members = values
     .filter(([, text]) => text)
-    .map(([name, text]) => `${JSON.stringify(name)}: ${isJson(text) ? text.trim() : JSON.stringify(text)}`);
+    .map(([name, text]) => `${JSON.stringify(name)}: ${isJson(text) ? text.trim() : JSON.stringify(text.trim())}`);
   const object = further.trim() || '{}';
   if (!object.startsWith('{') || !isJson(object)) throw new Error('The further arguments must be a JSON object.');
   return `{${[...members, object.slice(1, -1).trim()].filter(Boolean).join(', ')}}`;

@@ -3,6 +3,7 @@
   import Copy from '../../components/Copy.svelte';
   import Panel from '../../components/Panel.svelte';
   import type { Spec } from '../../lib/apps';
+  import { may } from '../../lib/roles';
   import { session } from '../../lib/session.svelte';
   import { examplesOf } from './example';
 
@@ -22,7 +23,7 @@
   );
 </script>
 
-{#if example}
+{#if example && may('publish', `app/${app}`)}
   {const isCall = $derived(example.path.startsWith('actors/'))}
   <Panel title={spec.events ? 'Send an event' : 'Call an actor'}>
     {#snippet tools()}

@@ -87,6 +87,8 @@
   }
 </script>
 
+<svelte:window onstorage={() => draft.load()} />
+
 {#if newest}
   {#each outdated as [path, edit] (path)}
     {const live = $derived(liveText(path))}

@@ -10,7 +10,7 @@
   import walletScript from '../../../../examples/apps/wallet.star?raw';
   import wallet from '../../../../examples/apps/wallet.yaml?raw';
   import Choice from '../../components/Choice.svelte';
-  import { mayOnSomeApp } from '../../lib/roles';
+  import { may, mayOnSomeApp, ownApps } from '../../lib/roles';
   import { go, link, param } from '../../lib/router';
   import Editor from './Editor.svelte';
   import { checkApp, type File } from './subject';
@@ -31,6 +31,13 @@
     },
   ];
   const chosen = $derived(templates.find(({ name }) => name === param('template')) ?? templates[0]);
+
+  /** Gives the template a name that the user may create. */
+  function permitted(file: File): File {
+    const own = ownApps().find((app) => may('admin', `app/${app}`));
+    const rename = (line: string, app: string) => (own && !may('admin', `app/${app}`) ? `app: ${own}` : line);
+    return { ...file, source: file.source.replace(/^app: (\S+)/m, rename) };
+  }
 </script>
 
 <h1><a href="apps">Apps</a><span class="muted">/</span>New app</h1>
@@ -42,7 +49,7 @@
   {#key chosen}
     <Editor
       name={chosen.draft}
-      template={chosen}
+      template={permitted(chosen)}
       check={checkApp()}
       onapplied={({ app }) => go(link('app', { name: app }))}
     />

@@ -60,16 +60,28 @@
 {#if asked}
   {const { replaced, changes = [], warnings = [], harms = [] } = $derived(asked)}
   {const [discarded, backfilled] = $derived([discarding(changes), changes.filter((c) => c.backfill)])}
+  {const dropped = $derived(changes.filter((c) => c.action === 'remove' && c.item === 'field'))}
   <Confirm
     title="{verb} as version {(replaced?.version ?? 0) + 1}?"
     verb={discarded.length ? 'Discard and apply' : verb}
     {act}
     onclose={() => (asked = undefined)}
   >
+    {#if newest && newest.version !== replaced?.version}
+      <div class="notice warn" role="status">
+        <p>Version {newest.version} is new since you opened this dialog. Choose Cancel to see its changes.</p>
+        <Authorship {...newest} />
+      </div>
+    {/if}
     {#if discarded.length}
       <p class="notice bad">
         <strong>This discards the stored values of {names(discarded)}.</strong> A rollback can compute them again only from
         the events that are still stored.
+      </p>
+    {/if}
+    {#if dropped.length}
+      <p class="notice warn">
+        New events no longer store {names(dropped)}, unless they have <code>store: all</code>.
       </p>
     {/if}
     {#each harms as harm, i (i)}<p class="notice bad">{harm}</p>{/each}

@@ -1,3 +1,4 @@
+import { untrack } from 'svelte';
 import { SvelteMap, SvelteSet } from 'svelte/reactivity';
 import { session } from '../../lib/session.svelte';
 
@@ -9,7 +10,7 @@ export interface Edit {
 
 const prefix = 'granary.draft ';
 
-/** The texts of a file and its scripts that have not been applied. A new tab starts from the latest ones. */
+/** The texts of a file and its scripts that have not been applied. A person's tabs share them. */
 export class Draft {
   /** By the path of each script. That of the file is empty. */
   edits = new SvelteMap<string, Edit>();
@@ -19,12 +20,19 @@ export class Draft {
 
   constructor(name: string) {
     this.#name = name;
-    for (const storage of [localStorage, sessionStorage]) {
-      for (const key of Object.keys(storage).filter((key) => key.startsWith(prefix))) {
-        const path = JSON.parse(key.slice(prefix.length))[1].slice(name.length + 1);
-        if (key === this.#key(path)) this.edits.set(path, JSON.parse(storage.getItem(key)!));
+    this.load();
+  }
+
+  /** Reads the stored texts, as after another tab has changed them. */
+  load() {
+    untrack(() => {
+      for (const path of [...this.edits.keys()]) if (!this.unstored.has(path)) this.edits.delete(path);
+      for (const key of Object.keys(localStorage).filter((key) => key.startsWith(prefix))) {
+        const path = JSON.parse(key.slice(prefix.length))[1].slice(this.#name.length + 1);
+        if (key === this.#key(path) && !this.edits.has(path))
+          this.edits.set(path, JSON.parse(localStorage.getItem(key)!));
       }
-    }
+    });
   }
 
   #key = (path: string) => prefix + JSON.stringify([session.principal, path ? `${this.#name} ${path}` : this.#name]);
@@ -33,19 +41,15 @@ export class Draft {
     if (edit.text === edit.base) return this.remove(path);
     this.edits.set(path, edit);
     try {
-      for (const storage of [sessionStorage, localStorage]) storage.setItem(this.#key(path), JSON.stringify(edit));
+      localStorage.setItem(this.#key(path), JSON.stringify(edit));
       this.unstored.delete(path);
     } catch {
       this.unstored.add(path);
     }
   }
 
-  /** It leaves a text that another tab has stored since. */
   remove(path: string) {
-    const key = this.#key(path);
-    const own = [sessionStorage.getItem(key), JSON.stringify(this.edits.get(path))];
-    if (own.includes(localStorage.getItem(key))) localStorage.removeItem(key);
-    sessionStorage.removeItem(key);
+    localStorage.removeItem(this.#key(path));
     this.edits.delete(path);
     this.unstored.delete(path);
   }

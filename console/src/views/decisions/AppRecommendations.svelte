@@ -23,7 +23,7 @@
   const event = $derived(rank.name);
   const entity = $derived(rankedEntity(spec, event));
   const inputs = $derived(inputsOf(spec, rank));
-  const textOf = (name: string) => param(`field.${name}`);
+  const textOf = (name: string) => param(`field.${name}`).trim();
   const needsItems = $derived(rank.sources?.every((s) => s.name === 'request'));
   const required = $derived(inputs.filter((f) => f.required || (needsItems && f.name === 'items')));
   const lacking = $derived(

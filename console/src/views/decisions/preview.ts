@@ -68,7 +68,7 @@ export function requestJson(inputs: Field[], textOf: (name: string) => string) {
 function explainReason(reason: string, { where, exclude = [], atMost = [], candidates }: RankSpec) {
   const quotas = atMost.map(({ name, count }) => `${count} per ${name}`);
   const sentences: Record<string, string> = {
-    no_such_item: 'There is no such item: no event names this key.',
+    no_such_item: 'There is no such item: no event names this key as an item.',
     no_source: 'No source offers it for this request.',
     excluded: `It is excluded by ${exclude.join(' or ')}.`,
     where: `It does not meet the condition ${where}.`,

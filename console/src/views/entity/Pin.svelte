@@ -28,7 +28,10 @@
 {#if change && declared}
   <ChangeRow {app} {spec} {declared} {change} onclose={() => ((change = undefined), found.reload())}>
     {#if change.verb === 'Pin'}
-      <p>It takes this position in every list of {rankings} whose filters it passes.</p>
+      <p>
+        It takes this position in every list of {rankings} whose filters it passes. If another pin has the position, one of
+        them follows the other.
+      </p>
     {:else}
       <p>Its score decides its position again.</p>
     {/if}

@@ -27,7 +27,7 @@
     ['Reply', record.reply?.type, record.reply?.payload],
   ] as const);
   const near = $derived(record.time);
-  const { reason } = $derived(outcomeOf(record));
+  const { reason, retryOf } = $derived(outcomeOf(record));
 
   /** Names the part of a stream that a grain's messages are in. */
   function ownPart(stream: string) {
@@ -46,7 +46,10 @@
       <dd><Time at={record.time} /></dd>
       {#if record.eventTime}<dt>Event time</dt>
         <dd><Time at={record.eventTime} /></dd>{/if}
-      {#if record.sender}
+      {#if retryOf}
+        <dt>Retry of</dt>
+        <dd><GrainLink name={grain} seq={retryOf} text="event {retryOf}" /></dd>
+      {:else if record.sender}
         <dt>Caused by</dt>
         <dd>
           <GrainLink

@@ -225,7 +225,7 @@
   }
 
   const empty = $derived.by(() => {
-    if (!list.value?.sources) return 'You can read no source of cases. That takes read:account or read:app/NAME.';
+    if (!list.value?.sources) return 'There is no app that you can read. Cases need read:account or read:app/NAME.';
     if (wanted !== 'open' || rule || outcome || key || page) return 'No case matches these filters.';
     return 'No open cases. Decisions that are not approved appear here.';
   });

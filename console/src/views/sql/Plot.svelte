@@ -24,12 +24,15 @@
 </script>
 
 {#if chart}
-  {const { axis, positions, lines, omitted } = $derived(chart)}
+  {const { axis, positions, lines, omitted, missing } = $derived(chart)}
   <Chart
     label="The numeric columns by {columns[axis].name}"
     axis={numeric[axis] ? 'number' : 'utc'}
     x={positions.map(({ x }) => x)}
-    series={lines.map(({ label, cells }) => ({ label, values: cells.map((cell) => cell && numberIn(cell)) }))}
+    series={lines.map(({ label, cells }) => ({
+      label,
+      values: cells.map((cell) => (cell ? numberIn(cell) : missing)),
+    }))}
     format={compact.format}
     exact={(line, index) => (line ? lines[line - 1].cells[index]! : positions[index]).text}
     height={300}

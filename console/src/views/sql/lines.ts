@@ -17,6 +17,8 @@ interface Lines {
   lines: Line[];
   /** The number of groups that are too small to be among the lines. */
   omitted: number;
+  /** The value of a missing row. null breaks the line, as on a day without sales; undefined bridges unrelated times. */
+  missing: null | undefined;
 }
 
 export const numberIn = ({ kind, text }: Cell) => (kind === 'number' ? Number(text) : null);
@@ -91,5 +93,6 @@ export function linesOf(columns: Column[], cells: Cell[][], numeric: boolean[]):
       return { label: names.join(', '), cells: positions.map(({ rows }) => rows[group]?.[measure]) };
     }),
   );
-  return { axis, positions, lines, omitted: all.length - groups.length };
+  const isGrid = positions.some(({ text, rows }) => /^\d{4}-\d\d-\d\d$/.test(text) || rows.filter(Boolean).length > 1);
+  return { axis, positions, lines, omitted: all.length - groups.length, missing: isGrid ? null : undefined };
 }
