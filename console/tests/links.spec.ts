@@ -89,7 +89,7 @@ function trackRequests(page: Page) {
 
 /** Each role, with links that it must be offered. */
 const roles: Record<string, RegExp[]> = {
-  admin: [/^new-app/, /^tail .*app\.actors/, /^policy/],
+  admin: [/^dead-letters/, /^tail .*app\.actors/, /^policy/],
   read: [/^cluster/, /^grain .*probe/, /^actor /],
   monitor: [/^cluster/],
   publish: [/^app .*club/],

@@ -246,6 +246,7 @@ test('money and fraud rates separate currencies, and stopped, failed and young p
   await expect(rate.getByRole('definition')).toHaveText([
     '40% 2 of 5 that passed',
     '25% 1 of 4 that passed',
+    '33.3% 3 of 9 that passed',
     '3 2 labelled fraud',
   ]);
   await expect(rate.getByRole('figure')).toHaveText('Rate of fraud 40% (2 of 5) 2024-03-05'); // the last mature day

@@ -255,7 +255,8 @@ test('a failed payment leaves the queue, and a reviewer dismisses another by its
   await screenshot(page, 'decision-dismissed');
 });
 
-test('a selection overturns no verdict, whether the list is stale or a case has left it', async ({ page, demo }) => {
+test('a selection overturns no label, also if the list is stale', async ({ page, demo, expectedFailures }) => {
+  expectedFailures.push(/400 .*MarkCase/);
   await demo.client.call('app.v1.AppService/ApplyApp', { source: source.replace('desk', 'busy') });
   const send = (event: string, ...events: object[]) =>
     demo.client.call('app.v1.AppService/SendEvents', {
@@ -273,14 +274,14 @@ test('a selection overturns no verdict, whether the list is stale or a case has 
 
   await box('a').check();
   await send('fraud_label', { id: 'a' });
-  await expect(rows(page)).toHaveCount(3);
-  await button(page, 'Mark as genuine').click();
-  await expect(page.getByRole('alert')).toContainText('Nothing was marked');
+  await expect(rows(page).filter({ hasText: 'card-a' })).toHaveText(/fraud$/);
+  await button(page, 'Mark 1 as genuine').click();
+  await expect(page.getByRole('alert')).toContainText('A label has marked a as fraud. Your verdict was not stored.');
+  await box('a').uncheck();
 
-  await box('b').check();
-  await box('c').check();
   await send('fraud_label', { id: 'b' });
-  await expect(rows(page)).toHaveCount(2);
+  await expect(rows(page)).toHaveCount(3);
+  await box('c').check();
   await page.route('**/ListCases', () => {}); // the list stays stale from here on
   await button(page, 'Mark 1 as genuine').click();
   await expect(box('c')).not.toBeChecked();

@@ -252,7 +252,7 @@ test('edits a named list', async ({ page, demo }) => {
       .getByLabel('File')
       .setInputFiles({ name: 'a.csv', mimeType: 'text/csv', buffer: Buffer.from(text) });
   await button(page, 'Replace from a file…').click();
-  await choose('key;country\n::1;DE');
+  await choose('range;country\n::1;DE');
   await expect(dialog(page)).toContainText('The header needs one column key');
   await choose(`\ufeffcountry,key\r\n${lines.join('\r\n')}\r\n`);
   await expect(dialog(page)).toContainText('2,500 rows, starting with 203.0.0.0/24');

@@ -46,11 +46,11 @@ func changedSince(present string, last *pb.ListWrite, certain bool) *answer.Refu
 	r := &answer.Refusal{Code: codes.FailedPrecondition, Reason: ListChanged}
 	if certain {
 		at := formatMicros(last.Time)
-		r.With("change_time", at)
+		r = r.With("change_time", at)
 		present += " since " + at
 	}
 	if certain && last.Author != "" {
-		r.With("author", last.Author).With("author_name", cmp.Or(last.AuthorName, last.Author))
+		r = r.With("author", last.Author).With("author_name", cmp.Or(last.AuthorName, last.Author))
 		present += ", after a change by " + last.Author
 	}
 	r.Message = present + "; the request has seen another state, so read the list again before you repeat it"
