@@ -100,14 +100,12 @@ func (n *node) get(ctx context.Context, step *spec.Step) (r response, _ error) {
 	return r, nil
 }
 
-// replaceList uploads in two requests, because a single one is refused if its key resembles a failed download.
+// replaceList adds the first row beforehand, because an upload is refused if a new key resembles a failed download.
 func (n *node) replaceList(ctx context.Context, step *spec.Step) error {
-	res, err := n.Lists.Replace(ctx,
-		&appv1.ReplaceListRequest{App: n.name, List: step.Name, Rows: step.Entries, More: true})
-	if err != nil {
-		return err
+	if len(step.Entries) > 0 { // the upload reports a bad row
+		_, _ = n.Lists.Edit(ctx, &appv1.EditListRequest{App: n.name, List: step.Name, Add: step.Entries[:1]})
 	}
-	_, err = n.Lists.Replace(ctx, &appv1.ReplaceListRequest{App: n.name, List: step.Name, UploadToken: res.UploadToken})
+	_, err := n.Lists.Replace(ctx, &appv1.ReplaceListRequest{App: n.name, List: step.Name, Rows: step.Entries})
 	return err
 }
 
