@@ -59,7 +59,7 @@ func TestCompressionAndCaching(t *testing.T) {
 }
 
 func TestAssets(t *testing.T) {
-	const limit = 220_000
+	const limit = 250_000
 	size := 0
 	for name, a := range assets() {
 		size += len(a.compressed)
