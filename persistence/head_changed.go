@@ -3,37 +3,38 @@ package persistence
 import (
 	"strings"
 
-	"github.com/google/btree"
+	"github.com/tidwall/btree"
 )
-
-const changedNamesDegree = 32
 
 // changedNames sorts the grains of one kind that have changed since the last checkpoint. Listings fill it, so turns pay
 // nothing, and a page does not examine the changed grains that an earlier page has.
 type changedNames struct {
 	// seen counts the slots that it covers.
 	seen   int
-	sorted *btree.BTreeG[string]
+	sorted btree.Set[string]
 }
 
 // changedOf takes what the names of a kind's grains start with. The result may include dropped grains.
-func (x *Heads) changedOf(base string) *btree.BTreeG[string] {
+func (x *Heads) changedOf(base string) *btree.Set[string] {
 	names := x.listed[base]
 	if names == nil {
-		names = &changedNames{sorted: btree.NewOrderedG[string](changedNamesDegree)}
+		names = &changedNames{}
 		x.listed[base] = names
 	}
 	for ; names.seen < len(x.slots); names.seen++ {
 		if grain := x.slots[names.seen].grain; strings.HasPrefix(grain, base) {
-			names.sorted.ReplaceOrInsert(grain)
+			names.sorted.Insert(grain)
 		}
 	}
-	return names.sorted
+	return &names.sorted
 }
 
 // appendChanged appends the first changed grains of a kind from one name up to but excluding another.
 func (x *Heads) appendChanged(dst []Listed, base, start, end string, limit int) []Listed {
-	x.changedOf(base).AscendRange(start, end, func(grain string) bool {
+	x.changedOf(base).Ascend(start, func(grain string) bool {
+		if grain >= end {
+			return false
+		}
 		if slot := x.changed[grain]; slot != nil && slot.Seq > 0 && x.splits.Owns([]byte(grain)) {
 			dst, limit = append(dst, Listed{grain[len(base):], slot.Head}), limit-1
 		}

@@ -2,25 +2,25 @@
 package lru
 
 import (
-	"container/list"
+	"math"
 	"sync"
 	"time"
+
+	"github.com/hashicorp/golang-lru/v2/simplelru"
 )
 
 // Cache is safe for concurrent use.
 type Cache[K comparable, V any] struct {
-	mu      sync.Mutex
-	free    int64
-	items   map[K]*list.Element
-	recency list.List
+	mu    sync.Mutex
+	free  int64
+	items *simplelru.LRU[K, *item[V]]
 
 	idle     time.Duration
 	sweeps   uint64
 	sweeping bool // a sweep is scheduled
 }
 
-type item[K comparable, V any] struct {
-	key   K
+type item[V any] struct {
 	value V
 	size  int64
 	used  uint64 // the number of sweeps before its last use
@@ -28,7 +28,10 @@ type item[K comparable, V any] struct {
 
 // New returns a cache whose values have at most this total size.
 func New[K comparable, V any](capacity int64) *Cache[K, V] {
-	return &Cache[K, V]{free: capacity, items: map[K]*list.Element{}}
+	c := &Cache[K, V]{free: capacity}
+	// The library limits only the number of values, and fails only if that limit is not positive.
+	c.items, _ = simplelru.NewLRU(math.MaxInt, func(_ K, evicted *item[V]) { c.free += evicted.size })
+	return c
 }
 
 // ExpireIdle makes a new cache drop values that go unused for one to two such periods. An empty cache has no timer.
@@ -41,12 +44,10 @@ func (c *Cache[K, V]) ExpireIdle(period time.Duration) *Cache[K, V] {
 func (c *Cache[K, V]) Get(key K) (value V) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	e := c.items[key]
-	if e == nil {
+	found, ok := c.items.Get(key)
+	if !ok {
 		return value
 	}
-	c.recency.MoveToFront(e)
-	found := e.Value.(*item[K, V])
 	found.used = c.sweeps
 	return found.value
 }
@@ -55,10 +56,10 @@ func (c *Cache[K, V]) Get(key K) (value V) {
 func (c *Cache[K, V]) Put(key K, value V, size int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.evict(c.items[key])
-	c.items[key] = c.recency.PushFront(&item[K, V]{key, value, size, c.sweeps})
+	c.items.Remove(key)
+	c.items.Add(key, &item[V]{value, size, c.sweeps})
 	for c.free -= size; c.free < 0; {
-		c.evict(c.recency.Back())
+		c.items.RemoveOldest()
 	}
 	if c.idle > 0 && !c.sweeping {
 		c.sweeping = true
@@ -69,11 +70,12 @@ func (c *Cache[K, V]) Put(key K, value V, size int64) {
 func (c *Cache[K, V]) sweep() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for e := c.recency.Back(); e != nil && e.Value.(*item[K, V]).used < c.sweeps; e = c.recency.Back() {
-		c.evict(e)
+	for _, oldest, ok := c.items.GetOldest(); ok && oldest.used < c.sweeps; _, oldest, ok = c.items.GetOldest() {
+		c.items.RemoveOldest()
 	}
 	c.sweeps++
-	if c.sweeping = len(c.items) > 0; c.sweeping {
+	c.sweeping = c.items.Len() > 0
+	if c.sweeping {
 		time.AfterFunc(c.idle, c.sweep)
 	}
 }
@@ -82,16 +84,16 @@ func (c *Cache[K, V]) sweep() {
 func (c *Cache[K, V]) Delete(key K) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.evict(c.items[key])
+	c.items.Remove(key)
 }
 
 // DeleteFunc removes the values of all matching keys.
 func (c *Cache[K, V]) DeleteFunc(match func(K) bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for key, e := range c.items {
+	for _, key := range c.items.Keys() {
 		if match(key) {
-			c.evict(e)
+			c.items.Remove(key)
 		}
 	}
 }
@@ -101,12 +103,4 @@ func (c *Cache[K, V]) Free() int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.free
-}
-
-func (c *Cache[K, V]) evict(e *list.Element) {
-	if e != nil {
-		evicted := c.recency.Remove(e).(*item[K, V])
-		delete(c.items, evicted.key)
-		c.free += evicted.size
-	}
 }

@@ -1,4 +1,6 @@
 // Package resources reports how much CPU and memory the machine and its cgroups (v1 or v2) allow this process.
+// The Go runtime rounds a CPU quota up to at least 2, and automemlimit reads only memory, but load is measured against
+// the exact quota.
 package resources
 
 import (

@@ -1,4 +1,5 @@
 // Package retry spaces the attempts of an operation. Pure packages may use [Next], [Nth] and [Jitter].
+// Backoff libraries keep their own clock and random source, which the simulator could not reproduce from a seed.
 package retry
 
 import (

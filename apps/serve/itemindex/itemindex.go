@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/cespare/xxhash/v2"
-	"github.com/google/btree"
+	"github.com/tidwall/btree"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/grains/app/aggregate"
@@ -20,11 +20,8 @@ import (
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
-const (
-	treeDegree = 32
-	// liveLag is how old the event time of a list may be for the index to follow the clock from then on.
-	liveLag = int64(time.Minute / time.Microsecond)
-)
+// liveLag is how old the event time of a list may be for the index to follow the clock from then on.
+const liveLag = int64(time.Minute / time.Microsecond)
 
 // Index orders the items of each category. It is an actors.Projection, and is not safe for concurrent use.
 type Index struct {
@@ -67,9 +64,9 @@ func New(definition []byte, at int64) (*Index, error) {
 	if err != nil {
 		return nil, err
 	}
+	tree := func() *btree.BTreeG[entry] { return btree.NewBTreeGOptions(less, btree.Options{NoLocks: true}) }
 	return &Index{indexer: indexer, at: at, items: map[string]*item{},
-		ordered: btree.NewG(treeDegree, less), shuffled: btree.NewG(treeDegree, less),
-		expiring: btree.NewG(treeDegree, less)}, nil
+		ordered: tree(), shuffled: tree(), expiring: tree()}, nil
 }
 
 // Prefix starts the grain keys of the items.
@@ -102,7 +99,7 @@ func (x *Index) Set(now int64, grainKey string, state proto.Message) {
 		delete(x.items, last.key)
 	}
 	if len(next.categories) > 0 || next.until != aggregate.Never {
-		x.forEntries(next, (*btree.BTreeG[entry]).ReplaceOrInsert)
+		x.forEntries(next, (*btree.BTreeG[entry]).Set)
 		x.items[next.key] = next
 	}
 }
@@ -135,7 +132,7 @@ func (x *Index) forEntries(it *item, apply func(*btree.BTreeG[entry], entry) (en
 // Due returns the grain keys of some items whose entries are out of date.
 func (x *Index) Due(now int64, limit int) (keys []string) {
 	x.followClock(now)
-	x.expiring.Ascend(func(e entry) bool {
+	x.expiring.Scan(func(e entry) bool {
 		if e.item.until > x.at {
 			return false
 		}
@@ -164,10 +161,10 @@ func (x *Index) Head(q ranking.ItemQuery) *pb.ItemsResponse {
 		return true
 	}
 	if q.Sample {
-		x.shuffled.AscendGreaterOrEqual(start(float64(q.Seed)), add)
-		x.shuffled.AscendRange(start(0), start(float64(q.Seed)), add)
+		x.shuffled.Ascend(start(float64(q.Seed)), add)
+		x.shuffled.Ascend(start(0), func(e entry) bool { return e.value < float64(q.Seed) && add(e) })
 	} else {
-		x.ordered.AscendGreaterOrEqual(start(math.Inf(-1)), add)
+		x.ordered.Ascend(start(math.Inf(-1)), add)
 	}
 	return res
 }

@@ -6,16 +6,13 @@ import (
 	"math/big"
 	"slices"
 
-	"github.com/google/btree"
+	"github.com/tidwall/btree"
 
 	reviewv1 "github.com/granary-dev/granary/proto/granary/review/v1"
 )
 
-const (
-	treeDegree = 32
-	// exactBits hold any sum of doubles, so removing a case leaves no rounding error.
-	exactBits = 2200
-)
+// exactBits hold any sum of doubles, so removing a case leaves no rounding error.
+const exactBits = 2200
 
 // query is the filters and the order of a request.
 type query struct {
@@ -60,7 +57,8 @@ type sum struct {
 }
 
 func newView(q query, pending int) *view {
-	return &view{query: q, sorted: btree.NewG(treeDegree, place.before), sums: map[unit]*sum{}, pending: pending}
+	sorted := btree.NewBTreeGOptions(place.before, btree.Options{NoLocks: true})
+	return &view{query: q, sorted: sorted, sums: map[unit]*sum{}, pending: pending}
 }
 
 // update adds an entry with the sign 1, and removes it with -1. It ignores nil.
@@ -70,7 +68,7 @@ func (v *view) update(e *entry, sign int) {
 	}
 	at := v.placeOf(e.name, e.sortValues)
 	if sign > 0 {
-		v.sorted.ReplaceOrInsert(at)
+		v.sorted.Set(at)
 	} else {
 		v.sorted.Delete(at)
 	}
@@ -115,7 +113,7 @@ func (v *view) totals(source string) (all []*reviewv1.Total) {
 // page returns up to limit positions that follow another.
 func (v *view) page(after string, limit int) (positions []string) {
 	start := v.parse(after)
-	v.sorted.AscendGreaterOrEqual(start, func(p place) bool {
+	v.sorted.Ascend(start, func(p place) bool {
 		if p != start {
 			positions = append(positions, v.format(p))
 		}
