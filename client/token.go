@@ -66,7 +66,7 @@ func (b *bearer) read() error {
 		return err
 	}
 	defer f.Close()
-	token, err := io.ReadAll(io.LimitReader(certs.Text(f), 2*maxToken))
+	token, err := certs.ReadText(io.LimitReader(f, 2*maxToken))
 	if err != nil {
 		return err
 	}

@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"regexp"
 	"slices"
 	"strconv"
@@ -18,8 +17,6 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/tidwall/gjson"
 	"golang.org/x/sync/errgroup"
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/granary-dev/granary/cli"
@@ -64,8 +61,7 @@ func tableKey(key string) string {
 
 // readSaved reads the output of "granary app lists" or of its API. It returns nil for any other file.
 func readSaved(in *datafile.File) (entries []savedEntry, _ error) {
-	start := io.NewSectionReader(in.Reader(), 0, maxSavedBytes)
-	data, err := io.ReadAll(transform.NewReader(start, unicode.BOMOverride(transform.Nop)))
+	data, err := in.Start(maxSavedBytes)
 	switch {
 	case err != nil:
 	case savedHeader.Match(data):

@@ -6,9 +6,7 @@ import (
 	"crypto/rand"
 	"encoding/json"
 	"fmt"
-	"io"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc/codes"
@@ -19,6 +17,7 @@ import (
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/grains/app/document"
 	"github.com/granary-dev/granary/grains/app/kinds/actorkind"
+	"github.com/granary-dev/granary/internal/charset"
 	"github.com/granary-dev/granary/internal/retry"
 	"github.com/granary-dev/granary/internal/rpcretry"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -108,7 +107,7 @@ func readArguments(cmd *cobra.Command, a *cli.App, text string) (string, error) 
 		if a.Screen.InTerminal {
 			fmt.Fprintln(a.Err, "type JSON; Ctrl-D ends")
 		}
-		data, err := io.ReadAll(io.LimitReader(a.In, actorkind.MaxArgumentBytes+1))
+		data, err := charset.ReadAll(a.In, actorkind.MaxArgumentBytes)
 		if err != nil {
 			return "", err
 		}
@@ -117,7 +116,6 @@ func readArguments(cmd *cobra.Command, a *cli.App, text string) (string, error) 
 	if len(text) > actorkind.MaxArgumentBytes {
 		return "", cli.Usage(cmd, "the arguments are larger than %d KiB", actorkind.MaxArgumentBytes>>10)
 	}
-	text = strings.TrimPrefix(text, "\ufeff")
 	value, err := document.Parse(text)
 	if err == nil && value.Json == document.Object {
 		return text, nil

@@ -10,6 +10,7 @@ import (
 
 	"github.com/granary-dev/granary/cli"
 	"github.com/granary-dev/granary/grains/app/script"
+	"github.com/granary-dev/granary/internal/charset"
 )
 
 // maxScriptLine shortens the line that a problem quotes.
@@ -36,7 +37,7 @@ func (s *scriptFiles) read(_, path string) (string, error) {
 		return "", err
 	}
 	defer in.Close()
-	data, err := io.ReadAll(io.LimitReader(in, script.MaxScriptBytes+1))
+	data, err := io.ReadAll(io.LimitReader(charset.Reader(in), script.MaxScriptBytes+1))
 	s.texts[path] = string(data)
 	return string(data), err
 }
@@ -65,7 +66,7 @@ func (s *scriptFiles) report(problem string) string {
 
 // lineOf returns a line without the space around it, or "" beyond the end of the text.
 func lineOf(text string, number int) string {
-	lines := strings.Split(strings.TrimPrefix(text, "\ufeff"), "\n")
+	lines := strings.Split(text, "\n")
 	if number < 1 || number > len(lines) {
 		return ""
 	}

@@ -2,14 +2,13 @@ package app
 
 import (
 	"fmt"
-	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/granary-dev/granary/cli"
 	"github.com/granary-dev/granary/grains/app/spec"
-	"github.com/granary-dev/granary/internal/certs"
+	"github.com/granary-dev/granary/internal/charset"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
@@ -59,11 +58,11 @@ JSON output: app, source, and the number of secrets.`,
 }
 
 func readSecrets(a *cli.App, cmd *cobra.Command) ([]string, error) {
-	text, err := io.ReadAll(io.LimitReader(certs.Text(a.In), maxSecretFile+1))
+	text, err := charset.ReadAll(a.In, maxSecretFile)
 	if err != nil {
 		return nil, fmt.Errorf("cannot read standard input: %w", err)
 	}
-	secrets := strings.Fields(strings.ToValidUTF8(string(text), "\ufffd"))
+	secrets := strings.Fields(string(text))
 	if len(secrets) == 0 || len(text) > maxSecretFile {
 		return nil, cli.Usage(cmd, "standard input must have one secret, or two on two lines")
 	}

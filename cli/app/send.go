@@ -12,6 +12,7 @@ import (
 	"github.com/granary-dev/granary/apps/serve/appjson"
 	"github.com/granary-dev/granary/cli"
 	"github.com/granary-dev/granary/client"
+	"github.com/granary-dev/granary/internal/charset"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
@@ -98,13 +99,13 @@ func readEvents(cmd *cobra.Command, a *cli.App, arg string) (events []string, er
 		if a.Screen.InTerminal {
 			fmt.Fprintln(a.Err, "type JSON; Ctrl-D ends")
 		}
-		if data, err = io.ReadAll(io.LimitReader(a.In, client.MaxBatchBytes+1)); err != nil {
+		if data, err = charset.ReadAll(a.In, client.MaxBatchBytes); err != nil {
 			return nil, err
 		} else if len(data) > client.MaxBatchBytes {
 			return nil, cli.Fail(importHint, "the input is larger than %d MiB", client.MaxBatchBytes>>20)
 		}
 	}
-	decoder := json.NewDecoder(bytes.NewReader(bytes.TrimPrefix(data, []byte("\ufeff"))))
+	decoder := json.NewDecoder(bytes.NewReader(data))
 	for {
 		var value json.RawMessage
 		err := decoder.Decode(&value)

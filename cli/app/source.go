@@ -9,6 +9,7 @@ import (
 
 	"github.com/granary-dev/granary/cli"
 	"github.com/granary-dev/granary/grains/app/spec"
+	"github.com/granary-dev/granary/internal/charset"
 	treesv1 "github.com/granary-dev/granary/proto/granary/trees/v1"
 )
 
@@ -35,7 +36,7 @@ func checkFile(a *cli.App, path string) (_ *File, warnings []spec.Problem, _ err
 	defer in.Close()
 	dir := filepath.Dir(path)
 	path = sourceName(path)
-	data, err := io.ReadAll(io.LimitReader(in, spec.MaxSourceBytes+1))
+	data, err := io.ReadAll(io.LimitReader(charset.Reader(in), spec.MaxSourceBytes+1))
 	if err != nil {
 		return nil, nil, err
 	} else if len(data) > spec.MaxSourceBytes {
@@ -65,7 +66,7 @@ func reportProblems(a *cli.App, path, source string, scripts *scriptFiles, probl
 ) error {
 	f := cli.Fail("", "%s has %s; %s", path, cli.Plural(len(problems), "problem"), consequence)
 	f.Reason = "INVALID_APP"
-	lines := strings.Split(strings.TrimPrefix(source, "\ufeff"), "\n")
+	lines := strings.Split(source, "\n")
 	for _, p := range problems {
 		if a.JSON() {
 			place := fmt.Sprintf("line %d, column %d", p.Line, p.Column)

@@ -92,6 +92,15 @@ func Open(a *cli.App, path string, flags *Flags) (in *File, err error) {
 // Reader returns the contents of the file.
 func (in *File) Reader() io.ReaderAt { return in.file }
 
+// Start returns the text of the first bytes of the file.
+func (in *File) Start(limit int64) ([]byte, error) {
+	text, err := tabular.Decode(io.NewSectionReader(in.file, 0, limit), in.flags.Encoding)
+	if err != nil {
+		return nil, err
+	}
+	return io.ReadAll(text)
+}
+
 // Close releases the file and its list of bad rows.
 func (in *File) Close() {
 	in.Line.Clear()
@@ -184,7 +193,7 @@ func (in *Flags) AddFileFlags(cmd *cobra.Command) {
 	f.StringSliceVar(&in.Columns, "columns", nil, "column `names` of a file without a header")
 	f.StringSliceVar(&in.Null, "null", nil, "`words` that mark a missing value (default: NULL, NaN and similar)")
 	f.Func("delimiter", "cell `separator`, or tab (default: detected)", in.setDelimiter)
-	f.StringVar(&in.Encoding, "encoding", "", "character `set` other than UTF-8 or UTF-16, such as windows-1252")
+	f.StringVar(&in.Encoding, "encoding", "", "character `set`, such as windows-1252 (default UTF-8)")
 	cli.ChoiceFlag(cmd, &in.Decimal, "decimal", "decimal `mark`", "point", "comma")
 	cli.ChoiceFlag(cmd, &in.DateOrder, "date-order", "`order` of dates such as 03/04/2024", "dmy", "mdy", "ymd")
 	cli.ChoiceFlag(cmd, &in.TimeUnit, "time-unit", "`unit` of numeric times",

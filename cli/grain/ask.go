@@ -6,7 +6,6 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
-	"io"
 	"strconv"
 	"time"
 
@@ -17,6 +16,7 @@ import (
 	"google.golang.org/protobuf/types/known/structpb"
 
 	"github.com/granary-dev/granary/cli"
+	"github.com/granary-dev/granary/internal/charset"
 	"github.com/granary-dev/granary/internal/retry"
 	"github.com/granary-dev/granary/internal/rpcretry"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
@@ -94,7 +94,7 @@ func readPayload(a *cli.App, cmd *cobra.Command, args []string) (*structpb.Struc
 	}
 	if string(text) == "-" {
 		var err error
-		if text, err = io.ReadAll(io.LimitReader(a.In, maxPayload+1)); err != nil {
+		if text, err = charset.ReadAll(a.In, maxPayload); err != nil {
 			return nil, cli.Fail(cmd.CommandPath()+" --help", "%s: standard input: %w", cmd.CommandPath(), err)
 		}
 		if len(text) > maxPayload {

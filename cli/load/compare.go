@@ -3,15 +3,12 @@ package load
 import (
 	"bytes"
 	"fmt"
-	"io"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/text/encoding"
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
 
 	"github.com/granary-dev/granary/cli"
 	"github.com/granary-dev/granary/cli/loadreport"
+	"github.com/granary-dev/granary/internal/charset"
 )
 
 // maxResultBytes holds the timeline of about a week at the default interval.
@@ -78,25 +75,21 @@ func showComparison(a *cli.App, c loadreport.Comparison) error {
 	return err
 }
 
-// readText reads a file, or standard input for "-". It decodes UTF-16 with a byte order mark, which is what a
-// redirection in Windows PowerShell writes.
-func readText(a *cli.App, file string, limit int64) ([]byte, error) {
+// readText reads a file, or standard input for "-".
+func readText(a *cli.App, file string, limit int) ([]byte, error) {
 	in, err := a.Open(file)
 	if err != nil {
 		return nil, err
 	}
 	defer in.Close()
-	decoded := transform.NewReader(in, unicode.BOMOverride(encoding.Nop.NewDecoder()))
-	text, err := io.ReadAll(io.LimitReader(decoded, limit+1))
+	text, err := charset.ReadAll(in, limit)
 	switch {
 	case err != nil:
-		return nil, err
-	case int64(len(text)) > limit:
+		return nil, fmt.Errorf("%s: %w", file, err)
+	case len(text) > limit:
 		return nil, fmt.Errorf("%s is larger than %d MiB", file, limit>>20)
 	case len(bytes.TrimSpace(text)) == 0:
 		return nil, fmt.Errorf("%s is empty", file)
-	case bytes.IndexByte(text, 0) >= 0:
-		return nil, fmt.Errorf("%s is not UTF-8 text", file)
 	}
 	return text, nil
 }

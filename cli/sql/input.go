@@ -15,11 +15,10 @@ import (
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/granary-dev/granary/cli"
+	"github.com/granary-dev/granary/internal/charset"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 )
 
@@ -83,7 +82,7 @@ func readStatement(a *cli.App, cmd *cobra.Command, in *sqlInput, args []string) 
 	case strings.TrimSpace(request.Sql) == "":
 		return nil, cli.Usage(cmd, "no statement: pass one as the argument, with --file or on standard input")
 	case !utf8.ValidString(request.Sql) || strings.ContainsRune(request.Sql, 0):
-		return nil, cli.Usage(cmd, "the statement is not UTF-8 text")
+		return nil, cli.Usage(cmd, "%w", charset.ErrNotUTF8)
 	}
 	return request, nil
 }
@@ -94,8 +93,7 @@ func readSQLFile(a *cli.App, path string) (string, error) {
 		return "", err
 	}
 	defer in.Close()
-	decoded := transform.NewReader(in, unicode.BOMOverride(transform.Nop))
-	text, err := io.ReadAll(io.LimitReader(decoded, maxStatementBytes+1))
+	text, err := io.ReadAll(io.LimitReader(charset.Reader(in), maxStatementBytes+1))
 	if len(text) > maxStatementBytes {
 		return "", errors.New("the statement is larger than 1 MiB")
 	}

@@ -13,13 +13,12 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/granary-dev/granary/client"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/charset"
 	messagingv1 "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
 
@@ -49,7 +48,7 @@ func (in *messageInput) read(r io.Reader, publish func([]*messagingv1.TopicMessa
 		return err
 	}
 	if first[0] >= 0xef { // only then wait for enough input to recognize a byte order mark
-		lines = bufio.NewReaderSize(transform.NewReader(lines, unicode.BOMOverride(transform.Nop)), maxMessageLine)
+		lines = bufio.NewReaderSize(charset.Reader(lines), maxMessageLine)
 	}
 	var batch []*messagingv1.TopicMessage
 	for number := 1; ; number++ {
@@ -108,7 +107,7 @@ func (in *messageInput) next(lines *bufio.Reader, number int) (*messagingv1.Topi
 	case err != nil:
 		return nil, err
 	case !utf8.ValidString(m.GetKey()):
-		return nil, errors.New("the key is not UTF-8")
+		return nil, charset.ErrNotUTF8
 	case len(m.GetKey()) > grains.MaxKeyBytes:
 		return nil, fmt.Errorf("the key exceeds the limit of %d bytes", grains.MaxKeyBytes)
 	case m.SizeVT() > maxMessageBytes:
@@ -131,7 +130,7 @@ func (in *messageInput) parseLine(line []byte, m *messagingv1.TopicMessage) erro
 
 func parseMessageJSON(line []byte, m *messagingv1.TopicMessage) error {
 	if !utf8.Valid(line) {
-		return errors.New("JSON input must be UTF-8")
+		return charset.ErrNotUTF8
 	}
 	var v messageView
 	d := json.NewDecoder(bytes.NewReader(line))

@@ -12,6 +12,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/structpb"
 
+	"github.com/granary-dev/granary/internal/charset"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -52,7 +53,7 @@ func (m mode) fromHTTP(header http.Header, body []byte, most int) (events []*dec
 		if !utf8Charset(params) {
 			return nil, false, wrong("Content-Type", "charset %q is not supported; use utf-8", clip(params["charset"]))
 		}
-		body = bytes.TrimPrefix(body, byteOrderMark)
+		body = charset.TrimMark(body)
 	}
 	switch {
 	case media == structuredType:
@@ -177,7 +178,7 @@ func (m mode) decodeBinary(header http.Header, contentType string, body []byte) 
 		d.event.Payload = &granaryv1.Event_Protobuf{Protobuf: slices.Clone(body)}
 		return d, d.finishAttributes()
 	case contentType == "" || isJSON(contentType):
-		body = bytes.TrimPrefix(body, byteOrderMark)
+		body = charset.TrimMark(body)
 		v, err := m.scanner(body, step{name: "data"}).single()
 		if err != nil {
 			return nil, err

@@ -6,14 +6,11 @@ import (
 	"errors"
 	"io"
 
+	"github.com/granary-dev/granary/internal/charset"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
-// byteOrderMark may be ignored before a JSON text (RFC 8259, section 8.1).
-var byteOrderMark = []byte("\uFEFF")
-
-// Reader reads events from lines. Empty lines count, but hold no event; a byte order mark before the first line is
-// stepped over. Its memory is bounded by [MaxLine].
+// Reader reads events from lines. Empty lines count, but hold no event. Its memory is bounded by [MaxLine].
 type Reader struct {
 	in   *bufio.Reader
 	line int
@@ -24,7 +21,7 @@ type Reader struct {
 // NewReader returns a reader of the lines of r.
 func NewReader(r io.Reader) *Reader {
 	const buffer = 256 << 10
-	return &Reader{in: bufio.NewReaderSize(r, buffer)}
+	return &Reader{in: bufio.NewReaderSize(charset.Reader(r), buffer)}
 }
 
 // Line is the number of the line that was read last, from 1.
@@ -67,9 +64,6 @@ func (r *Reader) next() ([]byte, error) {
 		return nil, err
 	}
 	r.line++
-	if r.line == 1 {
-		part = bytes.TrimPrefix(part, byteOrderMark)
-	}
 	if err == nil || errors.Is(err, io.EOF) {
 		return part, nil
 	}

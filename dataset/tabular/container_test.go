@@ -39,7 +39,7 @@ func TestZIP(t *testing.T) {
 	check(t, zipOf("a.csv", a), Options{Member: "c"}, asID, "!found: a.csv")
 	check(t, zipOf("a.csv", a, "b.csv", a)[:100], Options{}, asID, "!truncated")
 	check(t, zipOf("a.zip", zipOf("a.csv", a)), Options{}, asID, "!within another")
-	check(t, zipOf("a.csv.gz", gzipOf(a)), Options{}, asID, "!compressed twice")
+	check(t, zipOf("a.csv.gz", gzipOf(a)), Options{}, asID, "!extract it")
 	check(t, zipOf("a.xlsx", workbookOf("", textRow("k", "v")+textRow("1", "x"))), Options{}, asID, "x")
 	check(t, a, Options{Member: "a"}, asID, "!remove --member")
 	check(t, a, Options{Sheet: "a"}, asID, "!remove --sheet")

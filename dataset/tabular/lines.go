@@ -3,29 +3,22 @@ package tabular
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"strings"
 
-	"golang.org/x/text/encoding"
 	"golang.org/x/text/encoding/htmlindex"
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
+
+	"github.com/granary-dev/granary/internal/charset"
+	"github.com/granary-dev/granary/internal/excerpt"
 )
 
 const headLines = 100
 
-var unsupported = map[string]string{
-	"\xd0\xcf\x11\xe0": "an old (.xls) or encrypted Excel workbook",
-	"PK\x03\x04":       "a ZIP archive within another",
-	"\x1f\x8b":         "compressed twice",
-	"%PDF":             "a PDF",
-	"SQLite format":    "an SQLite database",
-	"\x28\xb5\x2f\xfd": "compressed with zstd",
-	"\xfd7zXZ":         "compressed with xz",
-	"BZh9":             "compressed with bzip2",
-	"\xff\xfe\x00\x00": "UTF-32",
-}
+var errNotText = errors.New("the file is not CSV, JSON, xlsx or Parquet; extract it, or save it in one of these " +
+	"formats; for UTF-16 without a byte order mark, pass --encoding utf-16le")
 
 // openText opens delimited text, JSON, RSS or Atom.
 func (t Table) openText(text source) (*Table, error) {
@@ -37,7 +30,7 @@ func (t Table) openText(text source) (*Table, error) {
 	first := firstLine(strings.Split(strings.ReplaceAll(string(start), "\r", "\n"), "\n"))
 	switch {
 	case strings.Contains(first, "\x00"):
-		return nil, errors.New("the file is not text; save it as CSV or JSON")
+		return nil, errNotText
 	case t.options.Plain && jsonValues.Match(start):
 		return t.openValues(text)
 	case jsonArray.MatchString(first):
@@ -68,18 +61,17 @@ func (t *Table) decode(text source) (*bufio.Reader, error) {
 	if err != nil {
 		return nil, err
 	}
-	in := bufio.NewReaderSize(cancelable{t.ctx, raw}, 1<<16)
-	start, _ := in.Peek(16) // a read error recurs
-	enc, err := detectEncoding(start, t.options.Encoding)
+	in, err := Decode(cancelable{t.ctx, raw}, t.options.Encoding)
+	return bufio.NewReaderSize(in, 1<<16), err
+}
+
+// Decode reads text as UTF-8, given the value of --encoding.
+func Decode(raw io.Reader, label string) (io.Reader, error) {
+	unmarked, err := htmlindex.Get(cmp.Or(label, "utf-8"))
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("unknown encoding %q; pass one such as --encoding windows-1252", excerpt.Of(label))
 	}
-	if enc != encoding.Nop {
-		in = bufio.NewReaderSize(transform.NewReader(in, enc.NewDecoder()), 1<<16)
-	} else if bytes.HasPrefix(start, []byte("\ufeff")) {
-		_, _ = in.Discard(len("\ufeff"))
-	}
-	return in, nil
+	return charset.ReaderOf(raw, unmarked), nil
 }
 
 // lineReader is one pass over the decoded lines of a file.
@@ -100,30 +92,6 @@ func (t *Table) lines(text source) (*lineReader, error) {
 	scanner.Buffer(nil, maxRowBytes)
 	scanner.Split(splitLines)
 	return &lineReader{scanner: scanner}, nil
-}
-
-func detectEncoding(start []byte, label string) (encoding.Encoding, error) {
-	for magic, format := range unsupported {
-		if bytes.HasPrefix(start, []byte(magic)) {
-			return nil, fmt.Errorf("the file is %s; extract it or save it as CSV, JSON, xlsx or Parquet", format)
-		}
-	}
-	switch {
-	case len(start) < 2, bytes.HasPrefix(start, []byte("\ufeff")):
-	case start[0] == 0xff && start[1] == 0xfe, start[1] == 0:
-		return unicode.UTF16(unicode.LittleEndian, unicode.UseBOM), nil
-	case start[0] == 0xfe && start[1] == 0xff, start[0] == 0:
-		return unicode.UTF16(unicode.BigEndian, unicode.UseBOM), nil
-	case label != "":
-		enc, err := htmlindex.Get(label)
-		if err != nil {
-			return nil, fmt.Errorf("unknown --encoding %q; use a name such as windows-1252 or shift_jis", label)
-		}
-		if enc != unicode.UTF8 { // whose decoder would hide invalid bytes
-			return enc, nil
-		}
-	}
-	return encoding.Nop, nil
 }
 
 // splitLines splits after LF, CRLF and CR.
@@ -153,7 +121,7 @@ func (l *lineReader) next() (string, bool) {
 	text := strings.TrimRight(line, "\r\n")
 	l.lineBreak = line[len(text):]
 	// Concatenated files have a BOM on later lines too, and DOS tools end a file with Ctrl-Z.
-	return strings.TrimSuffix(strings.TrimPrefix(text, "\ufeff"), "\x1a"), ok && l.err == nil
+	return strings.TrimSuffix(charset.TrimMark(text), "\x1a"), ok && l.err == nil
 }
 
 // continuation is like next, with the line break that precedes the line.

@@ -27,7 +27,7 @@ var (
 )
 
 const (
-	notUTF8    = "is not UTF-8; pass the file's encoding, such as --encoding windows-1252"
+	notUTF8    = "has invalid bytes; pass the file's encoding, such as --encoding windows-1252"
 	rowTooLong = "the row is longer than 1 MiB"
 )
 

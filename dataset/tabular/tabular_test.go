@@ -57,7 +57,7 @@ func TestLayouts(t *testing.T) {
 	_, _ = z.Write([]byte(plain))
 	z.Close()
 	little, _ := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(plain)
-	big, _ := unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM).NewEncoder().String(plain)
+	big, _ := unicode.UTF16(unicode.BigEndian, unicode.UseBOM).NewEncoder().String(plain)
 	for _, file := range []string{
 		plain, zipped.String(), little, big, "\ufeff" + plain, "V\tx\tK\r007\t\t1\ré\t\t2",
 		"sep=;\r\nReport, May\r\n\r\nk;v\r\n1;=\"007\"\r\n;\r\nk;v\r\n2; \"é\" \r\n",
@@ -71,14 +71,18 @@ func TestLayouts(t *testing.T) {
 		check(t, file, Options{}, asID, "007|é")
 	}
 	for file, want := range map[string]string{
-		"": "empty", "PK\x03\x04": "truncated", "\xd0\xcf\x11\xe0": ".xls", zipped.String()[:zipped.Len()-4]: "truncated",
+		"": "empty", "PK\x03\x04": "truncated", zipped.String()[:zipped.Len()-4]: "truncated",
 		"k,w\n": "found: k, w; wanted: k, v", "k,v,v\n": "several columns", "1,2\n": "--columns",
 		"k,v\n1,12,50\n": "line 2: the header has 2", "k,v,x\n1,2\n": "line 2: the header has 3",
 		plain + "k,v,x\n1,2,3\n": "line 4", "k,v\n1,\"a\n2,b\n": "line 2: a quote", "k,v\n1,\xe9": "--encoding",
-		"ELF\x00": "not text", plain + "Total,\n": "total row", strings.Repeat("x", maxRowBytes+1): "longer than",
+		"ELF\x00": "not CSV", plain + "Total,\n": "total row", strings.Repeat("x", maxRowBytes+1): "longer than",
 	} {
 		check(t, file, Options{}, asID, "!"+want)
 	}
+	check(t, little[2:], Options{}, asID, "!--encoding utf-16le")
+	check(t, little[2:], Options{Encoding: "utf-16le"}, asID, "007|é")
+	check(t, "k,v\n1,\x81\x7f", Options{Encoding: "shift_jis"}, asID, "!invalid bytes")
+	check(t, little+"3\x00,\x00\x3d\xd8", Options{}, asID, "!invalid bytes")
 	check(t, "k;H\xe4ndler\n1;a", Options{Map: map[string]string{"v": "Händler"}}, asID, "!--encoding")
 	check(t, "1;\xe9", Options{Encoding: "latin1", Columns: []string{"k", "v"}}, asID, "é")
 	check(t, `{"k":1,"a":{"b":9007199254740993}}`, Options{Map: map[string]string{"v": "a.b"}}, asID, "9007199254740993")

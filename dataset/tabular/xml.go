@@ -8,8 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"golang.org/x/text/encoding/htmlindex"
-
 	"github.com/granary-dev/granary/internal/lazyregexp"
 )
 
@@ -134,9 +132,5 @@ func (t *Table) xmlCharset(label string, in io.Reader) (io.Reader, error) {
 	if t.options.Encoding != "" || strings.HasPrefix(strings.ToLower(label), "utf") {
 		return in, nil
 	}
-	enc, err := htmlindex.Get(label)
-	if err != nil {
-		return nil, errors.New("unknown encoding; pass one with --encoding")
-	}
-	return enc.NewDecoder().Reader(in), nil
+	return Decode(in, label)
 }

@@ -5,6 +5,7 @@ package certs
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
@@ -16,11 +17,8 @@ import (
 	"path/filepath"
 	"slices"
 	"time"
-	"unicode/utf8"
 
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/runes"
-	"golang.org/x/text/transform"
+	"github.com/granary-dev/granary/internal/charset"
 )
 
 // Files of a certificate directory.
@@ -60,27 +58,26 @@ func readFile(path string) ([]byte, error) {
 		return nil, err
 	}
 	defer f.Close()
-	return io.ReadAll(Text(f))
+	return ReadText(f)
 }
 
-// Text decodes a certificate, key or token file as Windows tools save it: in UTF-16, or with byte order marks, which
-// concatenation leaves in the middle.
-func Text(r io.Reader) io.Reader {
-	marks := runes.Predicate(func(c rune) bool { return c == '\ufeff' })
-	return transform.NewReader(r, transform.Chain(unicode.BOMOverride(transform.Nop), runes.Remove(marks)))
-}
-
-// ReadSecret reads a file through [Text]. Its error omits the path, in case a user has passed the secret itself.
+// ReadSecret reads a password or token. One in a legacy encoding keeps its bytes. Its error omits the path, in case a
+// user has passed the secret itself.
 func ReadSecret(path string) (string, error) {
-	data, err := os.ReadFile(path)
+	f, err := os.Open(path)
 	if err != nil {
 		return "", errors.Unwrap(err)
 	}
-	if !utf8.Valid(data) && !bytes.HasPrefix(data, []byte("\xff\xfe")) && !bytes.HasPrefix(data, []byte("\xfe\xff")) {
-		return string(data), nil // a password in a legacy encoding keeps its bytes
-	}
-	data, err = io.ReadAll(Text(bytes.NewReader(data)))
-	return string(data), err
+	defer f.Close()
+	text, err := ReadText(f)
+	return string(text), cmp.Or(errors.Unwrap(err), err)
+}
+
+// ReadText reads a certificate, key or token file. It also drops the byte order marks that concatenation leaves in the
+// middle.
+func ReadText(r io.Reader) ([]byte, error) {
+	text, err := io.ReadAll(charset.Reader(r))
+	return bytes.ReplaceAll(text, []byte(charset.Mark), nil), err
 }
 
 // Read returns the certificates of a PEM file, at least one.

@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/granary-dev/granary/internal/charset"
 )
 
 // invisible matches a comment, a tab in the indentation, and other characters that look like a space or like nothing.
@@ -36,7 +38,7 @@ func FindInvisible(text string, errorLine int) (c Invisible, found bool) {
 	if strings.HasPrefix(text, "{") {
 		text = strings.ReplaceAll(text, "\t", " ")
 	}
-	for i, line := range strings.Split(strings.TrimPrefix(text, "\ufeff"), "\n") {
+	for i, line := range strings.Split(charset.TrimMark(text), "\n") {
 		if found && i >= errorLine {
 			break
 		}

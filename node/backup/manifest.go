@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/cluster/routing"
+	"github.com/granary-dev/granary/internal/charset"
 	"github.com/granary-dev/granary/persistence/archive/layout"
 	"github.com/granary-dev/granary/persistence/segment"
 )
@@ -170,7 +171,7 @@ func (m *Manifest) encode() ([]byte, error) {
 
 func decodeManifest(data []byte) (*Manifest, error) {
 	var e envelope
-	if err := json.Unmarshal(bytes.TrimPrefix(data, []byte("\uFEFF")), &e); err != nil {
+	if err := json.Unmarshal(charset.TrimMark(data), &e); err != nil {
 		return nil, fmt.Errorf("not a backup manifest in UTF-8 JSON: %w", err)
 	}
 	if e.Format > manifestFormat {

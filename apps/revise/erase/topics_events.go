@@ -19,6 +19,7 @@ import (
 	"github.com/granary-dev/granary/grains/app/plan"
 	"github.com/granary-dev/granary/grains/app/spec"
 	"github.com/granary-dev/granary/grains/system/queue"
+	"github.com/granary-dev/granary/internal/charset"
 	"github.com/granary-dev/granary/internal/entry"
 	"github.com/granary-dev/granary/messaging/broker"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -69,7 +70,7 @@ func (s *survey) newFeedReader(scrubber *scrub.Scrubber, feeds []*messagingv1.Su
 func (r *feedReader) partsOf(feed *messagingv1.Subscription, m *messagingv1.Message, text string) []source.Part {
 	sink := feed.GetKind()
 	switch {
-	case text == "" || len(text) > maxBrokenBytes && !json.Valid([]byte(strings.TrimPrefix(text, "\ufeff"))):
+	case text == "" || len(text) > maxBrokenBytes && !json.Valid([]byte(charset.TrimMark(text))):
 		return nil
 	case sink.Source == "":
 		return []source.Part{{JSON: text, Events: []string{sink.Type}}}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/granary-dev/granary/grains/app/document"
 	"github.com/granary-dev/granary/grains/app/spec"
+	"github.com/granary-dev/granary/internal/charset"
 	"github.com/granary-dev/granary/messaging/connector/endpoint"
 	pb "github.com/granary-dev/granary/proto/granary/actor/v1"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -103,7 +104,7 @@ func resultOf(res endpoint.Response) string {
 
 // parseBody returns JSON: null for an empty body, and a string for one that a script cannot take as JSON.
 func parseBody(body string) string {
-	body = strings.TrimPrefix(body, "\ufeff")
+	body = charset.TrimMark(body)
 	if strings.TrimSpace(body) == "" {
 		return "null"
 	}

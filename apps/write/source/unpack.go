@@ -21,6 +21,7 @@ import (
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/cluster/routing/intake"
 	"github.com/granary-dev/granary/grains/app/spec"
+	"github.com/granary-dev/granary/internal/charset"
 	"github.com/granary-dev/granary/internal/excerpt"
 	"github.com/granary-dev/granary/messaging/ordered"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -123,7 +124,7 @@ func (s *Source) underEitherName(headers map[string]string) map[string]string {
 
 // elements also returns the JSON around the array that each names, if the source has that key.
 func (s *Source) elements(body []byte) (envelope string, elements []gjson.Result, _ error) {
-	body = bytes.Trim(bytes.TrimPrefix(body, []byte("\ufeff")), " \t\r\n")
+	body = bytes.Trim(charset.TrimMark(body), " \t\r\n")
 	if len(body) > intake.MaxBytes {
 		return "", nil, answer.Invalid(answer.RequestTooLarge, "body", "exceeds the limit of %d bytes", intake.MaxBytes)
 	}

@@ -2,6 +2,7 @@ package membership
 
 import (
 	"bufio"
+	"bytes"
 	"encoding/base64"
 	"encoding/hex"
 	"fmt"
@@ -31,8 +32,12 @@ func ReadKeys(path string) ([][]byte, error) {
 		return nil, fmt.Errorf("gossip key: %w", err)
 	}
 	defer func() { _ = f.Close() }()
+	text, err := certs.ReadText(io.LimitReader(f, maxKeyFile))
+	if err != nil {
+		return nil, fmt.Errorf("gossip key: %w", err)
+	}
 	var keys [][]byte
-	lines := bufio.NewScanner(certs.Text(io.LimitReader(f, maxKeyFile)))
+	lines := bufio.NewScanner(bytes.NewReader(text))
 	for n := 1; lines.Scan(); n++ {
 		line := strings.TrimSpace(lines.Text())
 		if line == "" || line[0] == '#' {

@@ -19,6 +19,7 @@ import (
 	"github.com/granary-dev/granary/client/cloudevents"
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/gateway/api"
+	"github.com/granary-dev/granary/internal/charset"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
@@ -101,7 +102,7 @@ func splitEvents(body []byte) (events []string, _ error) {
 
 // trimBody also removes the byte order mark that Windows programs write.
 func trimBody(body []byte) []byte {
-	return bytes.Trim(bytes.TrimPrefix(body, []byte("\ufeff")), " \t\r\n")
+	return bytes.Trim(charset.TrimMark(body), " \t\r\n")
 }
 
 func renderEvents(res *appv1.SendEventsResponse, batched bool) (int, []byte) {

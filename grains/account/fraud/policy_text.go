@@ -7,8 +7,7 @@ import (
 	"regexp"
 	"strings"
 
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
+	"github.com/granary-dev/granary/internal/charset"
 )
 
 const maxPolicyFile = 4 << 20
@@ -25,7 +24,7 @@ var (
 
 // readPolicyText returns a policy file as UTF-8 that the YAML parser reads correctly, with the same line numbers.
 func readPolicyText(r io.Reader) (string, error) {
-	data, err := io.ReadAll(io.LimitReader(transform.NewReader(r, unicode.BOMOverride(transform.Nop)), maxPolicyFile+1))
+	data, err := io.ReadAll(io.LimitReader(charset.Reader(r), maxPolicyFile+1))
 	if err != nil {
 		return "", err
 	}

@@ -11,6 +11,7 @@ import (
 	"go.starlark.net/starlark"
 	"go.starlark.net/syntax"
 
+	"github.com/granary-dev/granary/internal/charset"
 	"github.com/granary-dev/granary/internal/excerpt"
 	"github.com/granary-dev/granary/internal/spelling"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -43,7 +44,7 @@ type imported struct {
 }
 
 func (l *loader) compile(file, text string) (*unit, error) {
-	parsed, err := dialect.Parse(file, strings.TrimPrefix(text, "\ufeff"), 0)
+	parsed, err := dialect.Parse(file, charset.TrimMark(text), 0)
 	if err != nil {
 		return nil, err
 	}

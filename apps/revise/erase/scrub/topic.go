@@ -15,6 +15,7 @@ import (
 	"github.com/granary-dev/granary/cluster/history/published"
 	"github.com/granary-dev/granary/grains/app"
 	"github.com/granary-dev/granary/grains/system/queue"
+	"github.com/granary-dev/granary/internal/charset"
 	"github.com/granary-dev/granary/internal/entry"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
@@ -201,7 +202,7 @@ func (p *payload) typed(m *messagingv1.Message, publisher string) {
 
 // untyped returns a payload without the scope.
 func (p *payload) untyped(data []byte) []byte {
-	text := strings.TrimPrefix(string(data), "\ufeff")
+	text := charset.TrimMark(string(data))
 	edited := text
 	switch {
 	case isJSON(text):
