@@ -270,3 +270,20 @@ func check(t *testing.T, line []byte, got *granaryv1.Event) {
 		}
 	}
 }
+
+func BenchmarkFromHTTP(b *testing.B) {
+	line := string(event(`{"amount":1250,"currency":"EUR","merchant":"m-0042","card":{"country":"DE","present":true}}`))
+	for media, body := range map[string]string{
+		"cloudevents": line, "cloudevents-batch": "[" + strings.Repeat(line+",", 99) + line + "]",
+	} {
+		b.Run(media, func(b *testing.B) {
+			header, body := http.Header{"Content-Type": {"application/" + media + "+json"}}, []byte(body)
+			b.ReportAllocs()
+			for b.Loop() {
+				if _, _, err := cloudevents.FromHTTP(header, body, 100); err != nil {
+					b.Fatal(err)
+				}
+			}
+		})
+	}
+}
