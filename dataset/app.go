@@ -231,8 +231,8 @@ func (a *appParser) convert(r *tabular.Row) bool {
 			return false
 		}
 		sent, converted := s.read(r, a.Warn)
-		if !a.timed {
-			s.checkTotal(r, converted)
+		if !a.timed && !f.isID && r.IsLabelledSum(s.column) { // no missing time gives a doubtful total away
+			r.Fail(s.column, "is the sum of the rows above")
 		}
 		sent = a.mapSKUs(r, s, sent)
 		if r.Err != nil {

@@ -68,7 +68,7 @@ func (f *appField) json(r *tabular.Row, c *tabular.Column) string {
 		return strconv.FormatBool(isFraud(r, c))
 	case (f.isID || f.feedsKey) && r.Missing(c):
 		r.NeedOption(c, "may mark a missing value; pass --null %s if it does, and otherwise --null ''", r.Text(c))
-	case f.isID:
+	case f.isID, (f.feedsKey && isText || f.Element == appv1.Type_TYPE_STRING) && r.IsRounded(c):
 		r.ID(c, maxKeyBytes) // refuses what a spreadsheet has corrupted
 	}
 	switch f.Type {

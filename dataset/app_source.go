@@ -2,8 +2,6 @@ package dataset
 
 import (
 	"fmt"
-	"math"
-	"strconv"
 	"time"
 	"unicode/utf8"
 
@@ -23,8 +21,6 @@ type appSource struct {
 	// live means that the column is a JSON member at that path, which the reader of live events converts.
 	live   bool
 	warned bool
-	// total is the sum of the rows so far.
-	total float64
 }
 
 // read returns the JSON value to send, and the value as the rules for files convert it. A missing one is "".
@@ -46,6 +42,7 @@ func (s *appSource) read(r *tabular.Row, warn func(string)) (sent, converted str
 			s.warn(r, warn, "is imported, but a live event with it would be refused; send "+plan.Wanted(s.field.Type))
 		}
 		return converted, converted
+	case r.Err != nil && (s.field.isID || s.field.Type == appv1.Type_TYPE_STRING) && r.IsRounded(s.column):
 	case r.Err != nil:
 		r.Err = nil
 		return raw, raw
@@ -72,18 +69,3 @@ func (s *appSource) warn(r *tabular.Row, warn func(string), problem string) {
 			problem))
 	}
 }
-
-// checkTotal refuses a total row, which has no missing time to give it away. A label alone does not suffice, because a
-// shop can be named Total.
-func (s *appSource) checkTotal(r *tabular.Row, value string) {
-	n, err := strconv.ParseFloat(value, 64)
-	if err != nil || n == 0 || s.field.isID {
-		return
-	}
-	if isSum(n, s.total) && r.HasTotalLabel() {
-		r.Fail(s.column, "is the sum of the rows above")
-	}
-	s.total += n
-}
-
-func isSum(n, total float64) bool { return math.Abs(n-total) <= 1e-9*math.Abs(n) }

@@ -89,14 +89,27 @@ func TestAppContentIgnoresDeclarationsAndFormat(t *testing.T) {
 
 func TestAppTotalRowWithoutTime(t *testing.T) {
 	for rows, want := range map[string]string{
-		"a,1,0.1\nb,2,0.2\nTotal,3,":    `line 4, column i: "3" is the sum of the rows above (this looks like a total row`,
-		"a,1,0.1\nb,2,0.2\nSumme:,,0.3": `line 4, column d: "0.3" is the sum`,
-		"a,1,0.1\nb,2,0.2\nTotal,5,0.5": "<nil>",
-		"a,1,0.1\nb,2,0.2\nc,3,0.3":     "<nil>",
+		"a,1,0.1\nb,2,0.2\nTotal,3,":    "2 <nil>",
+		"a,1,0.1\nb,2,0.2\nSumme:,,0.3": "2 <nil>",
+		"a,1,0.1\nb,2,0.2\nTotal,3,0.7": `line 4, column i: "3" is the sum of the rows above (this looks like a total row`,
+		"a,1,0.1\nb,2,0.2\nTotal,5,0.5": "3 <nil>",
+		"a,1,0.1\nb,2,0.2\nc,3,0.3":     "3 <nil>",
 	} {
-		_, err := readAppEvents(t, "i: int, d: double", "k,i,d\n"+rows, tabular.Options{})
-		if !strings.Contains(fmt.Sprint(err), want) {
-			t.Errorf("%q: got %v, want %s", rows, err, want)
+		events, err := readAppEvents(t, "i: int, d: double", "k,i,d\n"+rows, tabular.Options{})
+		if got := fmt.Sprint(len(events), err); !strings.Contains(got, want) {
+			t.Errorf("%q: got %s, want %s", rows, got, want)
+		}
+	}
+}
+
+func TestRoundedKeyIsBadInEveryFormat(t *testing.T) {
+	for file, fields := range map[string]string{
+		`{"k":1.23457e15}`: "i: int", `{"k":"1,23457E+15"}`: "i: int", `{"k":1234570000000000}`: "i: int",
+		"k,items\na,5.01235E+12": "items: [string]",
+	} {
+		_, err := readAppEvents(t, fields, file, tabular.Options{})
+		if !strings.Contains(fmt.Sprint(err), "has rounded") {
+			t.Errorf("%s: got %v", file, err)
 		}
 	}
 }

@@ -72,6 +72,8 @@ type Summary struct {
 	Duplicates, Bad int
 	// Skipped counts the rows left out for a missing value, and Filtered those left out by Options.Where.
 	Skipped, Filtered int
+	// TotalRows counts the rows of totals, which are left out and not among Rows. FirstTotal is the line of the first.
+	TotalRows, FirstTotal int
 	// Replaced counts the rows of a catalogue that a later row with the same key overwrites.
 	Replaced int
 	// Dropped names the columns and nested members that an app will not store.
@@ -192,6 +194,9 @@ func (s *Set[T]) parseAll(byID *extsort.Sorter, reject func(*tabular.RowError) e
 	for r, err := range s.Table.Rows() {
 		if err != nil {
 			return err
+		} else if r.IsTotal() {
+			s.TotalRows, s.FirstTotal = s.TotalRows+1, cmp.Or(s.FirstTotal, r.Line)
+			continue
 		}
 		p = parsed{id: p.id[:0], body: p.body[:0], labels: p.labels[:0]}
 		if s.Rows++; r.Err == nil && !s.Table.Where.Matches(r) {

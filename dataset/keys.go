@@ -56,7 +56,8 @@ type keyReader struct {
 	KeyList
 	KeyCounts
 	options Options
-	totals  totalFinder
+	// suspect is the line of the latest row if that has only a total's label and numbers.
+	suspect int
 	// spare has the unused columns of a list of addresses.
 	spare []*tabular.Column
 }
@@ -76,8 +77,8 @@ func (l KeyList) Read(ctx context.Context, in io.ReaderAt, o Options) (KeyCounts
 			return KeyCounts{}, err
 		}
 	}
-	if k.totals.suspect > 0 && k.Keys > 1 {
-		return KeyCounts{}, totalRowError(k.totals.suspect)
+	if k.suspect > 0 && k.Keys > 1 {
+		return KeyCounts{}, totalRowError(k.suspect)
 	}
 	return k.KeyCounts, nil
 }
@@ -174,7 +175,7 @@ func (k *keyReader) readKey(r *tabular.Row) error {
 	case r.Err != nil:
 	case k.isHeader(key):
 		r.Fail(c, "looks like a header; if so, pass --map key=%s, and otherwise --columns key", tabular.Quote(key))
-	case k.totals.isTotal(r, key):
+	case k.isTotal(r, key):
 		return totalRowError(r.Line)
 	case k.Keys == k.MaxKeys:
 		return fmt.Errorf("the file has more than %d keys", k.MaxKeys)
@@ -229,30 +230,12 @@ func totalRowError(line int) error {
 	return fmt.Errorf("line %d looks like a total row; delete it, or if it has a key, make it the first row", line)
 }
 
-// totalFinder recognizes the total rows of a list. A label alone does not suffice, because a shop can be named Total.
-type totalFinder struct {
-	// sums has the sum of each column so far, and rows the number of rows.
-	sums []float64
-	rows int
-	// suspect is the line of the latest row if that has only a total's label and numbers.
-	suspect int
-}
-
-func (f *totalFinder) isTotal(r *tabular.Row, key string) bool {
-	f.sums = append(f.sums, make([]float64, max(0, len(r.Cells)-len(f.sums)))...)
-	addsUp, texts := key == strconv.Itoa(f.rows), 0
-	for i, cell := range r.Cells {
-		n, isNumber := tabular.NumberOf(cell)
-		if !isNumber && cell != "" {
-			texts++
-		}
-		addsUp = addsUp || n != 0 && f.rows > 1 && isSum(n, f.sums[i])
-		f.sums[i] += n
+// isTotal recognizes the total rows of a list. A label alone does not suffice, because a shop can be named Total.
+func (k *keyReader) isTotal(r *tabular.Row, key string) bool {
+	isOtherText := func(cell string) bool { return cell != "" && cell != key && !tabular.IsNumber(cell) }
+	k.suspect = 0
+	if tabular.IsTotalLabel(key) && !slices.ContainsFunc(r.Cells, isOtherText) {
+		k.suspect = r.Line
 	}
-	f.rows++
-	f.suspect = 0
-	if texts == 1 && tabular.IsTotalLabel(key) {
-		f.suspect = r.Line
-	}
-	return addsUp && r.HasTotalLabel()
+	return k.Keys > 1 && r.IsLabelledSum(nil) || key == strconv.Itoa(k.Keys) && r.HasTotalLabel()
 }

@@ -120,15 +120,28 @@ func ReadSet[T any](ctx context.Context, in *File, read dataset.Reader[T]) (*dat
 	}
 	switch err = in.SaveRejects(set.Table); {
 	case err != nil:
-	case set.Bad > 0 && in.flags.Rejects == "":
+	case set.Bad > 0 && in.flags.Rejects == "" && !(in.flags.SkipFew && 10*set.Bad <= set.Rows):
 		err = in.RowFailure("nothing was sent", "fix the file and run again, or skip bad rows with --rejects FILE")
 	case set.Bad > 0 && set.Len == 0:
 		err = in.RowFailure("nothing was sent", "no row is valid; fix the file and run again")
 	default:
+		in.reportTotals(&set.Summary)
 		return set, nil
 	}
 	set.Close()
 	return nil, err
+}
+
+func (in *File) reportTotals(s *dataset.Summary) {
+	if s.TotalRows == 0 {
+		return
+	}
+	rows := fmt.Sprintf("line %d, which has", s.FirstTotal)
+	if s.TotalRows > 1 {
+		rows = fmt.Sprintf("line %d and %s, which have", s.FirstTotal, cli.Plural(s.TotalRows-1, "later line"))
+	}
+	in.Line.Clear()
+	fmt.Fprintf(in.app.Err, "%s: skipped %s totals of the rows above\n", cli.Plain(in.Name), rows)
 }
 
 // SaveRejects writes the file named by --rejects, if any.
@@ -177,6 +190,8 @@ func UnpaidText(unpaid map[string]int) string {
 type Flags struct {
 	dataset.Options
 	Rejects string
+	// SkipFew accepts a file with up to a tenth of bad rows, even without Rejects.
+	SkipFew bool
 }
 
 // AddFileFlags adds the flags that apply to every data file.

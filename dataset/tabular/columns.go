@@ -60,9 +60,10 @@ type Column struct {
 	// list is set for a kept column that merges the leaves of a Parquet list.
 	list *parquetList
 	// These are inferred from the whole column when a value first needs them.
-	decimal, dateOrder   *string
-	floatIDs, unixMillis *bool
-	zone                 *zoneSource
+	decimal, dateOrder           *string
+	floatIDs, unixMillis, serial *bool
+	rounded                      [len(precisions)]*bool
+	zone                         *zoneSource
 }
 
 // Present reports whether the field has a column or a constant.

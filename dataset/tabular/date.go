@@ -89,7 +89,7 @@ func (r *Row) date(c *Column, text string) time.Time {
 	return first
 }
 
-const fiveYears = 5 * 365 * 24 * 3600
+const yearSeconds = 365 * 24 * 3600
 
 // span is a range of Unix times. The zero value is empty.
 type span struct{ first, last int64 }
@@ -122,13 +122,17 @@ func (t *Table) dateOrder(c *Column) string {
 			spans[o.order] = spans[o.order].with(o.day.Unix())
 		}
 	}
+	if dotted && slices.Contains(orders, "dmy") { // by custom, 04.03.2024 does not start with the month
+		orders = slices.DeleteFunc(orders, func(o string) bool { return o == "mdy" })
+	}
 	// Every dd/mm/yy date is also a valid yy/mm/dd, but that reading scatters the days of a month over decades.
-	if slices.Equal(orders, []string{"dmy", "ymd"}) && spans["ymd"].length() > 10*spans["dmy"].length()+fiveYears {
+	scattered, compact := spans["ymd"].length(), spans["dmy"].length()
+	if slices.Equal(orders, []string{"dmy", "ymd"}) && scattered > min(10*compact+2*yearSeconds, compact+15*yearSeconds) {
 		orders = orders[:1]
 	}
 	c.dateOrder = new("")
-	if first := cmp.Or(orders...); len(orders) == 1 || dotted && first == "dmy" { // 04.03.2024 is day first by custom
-		*c.dateOrder = first
+	if len(orders) == 1 {
+		c.dateOrder = &orders[0]
 	}
 	return *c.dateOrder
 }

@@ -20,8 +20,6 @@ var (
 	nulls     = append([]string{"null", "NA", "N/A", "n/a", "NaN", "nan", "NaT", "None", "-"}, textNulls...)
 
 	formulaErrors = []string{"#REF!", "#VALUE!", "#NAME?", "#DIV/0!", "#NUM!", "#NULL!", "#ERROR!"}
-	roundedID     = lazyregexp.MustCompile(`^\d([.,]\d+)?[eE]\+\d+$`)
-	totalLabel    = lazyregexp.MustCompile(`(?i)^((grand |sub-?)?totals?|sum|summe|gesamt)( ?[:(].*)?$`)
 	// groupedID has at least five groups, because an IP address has four.
 	groupedID = lazyregexp.MustCompile(`^[1-9]\d{0,2}([,.\x{a0}\x{202f}]\d{3}){4,}$`)
 )
@@ -87,12 +85,6 @@ func (r *Row) FailCell(c *Column, problem string) {
 		r.Err.Problem += " (this looks like a total row; if so, delete it)"
 	}
 }
-
-// IsTotalLabel reports whether a text is like "Total" or "Total: 3 cards".
-func IsTotalLabel(text string) bool { return totalLabel.MatchString(text) }
-
-// HasTotalLabel reports whether a cell is a word such as "Total".
-func (r *Row) HasTotalLabel() bool { return slices.ContainsFunc(r.Cells, IsTotalLabel) }
 
 // NeedOption is like Fail, for a problem that an option solves for the whole file.
 func (r *Row) NeedOption(c *Column, format string, args ...any) {
@@ -182,7 +174,7 @@ func (r *Row) ID(c *Column, maxBytes int) string {
 		r.Fail(c, "is a spreadsheet error")
 	case r.isComposite(c):
 		r.failComposite(c)
-	case strings.Contains(id, "+") && roundedID.MatchString(id):
+	case r.IsRounded(c):
 		r.Fail(c, "is an id that a spreadsheet has rounded; export the column as text")
 	case strings.ContainsAny(id, ",.\u00a0\u202f") && groupedID.MatchString(id):
 		r.Fail(c, "is an id to which a spreadsheet has added thousands separators; export the column as text")

@@ -100,6 +100,8 @@ type Table struct {
 	usable []string
 	names  nameIndex // of usable
 	zones  map[string]*time.Location
+	// totalRows is nil until a row may be a total.
+	totalRows map[int]total
 }
 
 // Open detects the format and the header of a file. The context also ends later reads.

@@ -27,12 +27,10 @@ var (
 		"s": time.Second, "ms": time.Millisecond, "us": time.Microsecond, "ns": 1,
 		"days": 24 * time.Hour, "excel": 24 * time.Hour,
 	}
+	serialEpoch = time.Date(1899, time.December, 30, 0, 0, 0, 0, time.UTC)
 	// Unix times from 1973 on can be told apart by their length.
 	unitByDigits = map[int]string{9: "s", 10: "s", 12: "ms", 13: "ms", 15: "us", 16: "us", 18: "ns", 19: "ns"}
 )
-
-// The spreadsheet dates of 1970 and 2100.
-const firstSerial, lastSerial = 25569, 73051
 
 const notATime = "is not a date or time; use a form such as 2024-03-04 09:15:00"
 
@@ -47,10 +45,16 @@ func (r *Row) parseTime(c *Column) time.Time {
 	if at, err := time.Parse(time.RFC3339, text); err == nil {
 		return at
 	}
+	if len(c.indexes) > 1 {
+		text = serialAndClock.ReplaceAllString(text, "$1$2")
+	}
 	if numericTime.MatchString(text) && (r.table.options.TimeUnit != "" || !compactTime.MatchString(text)) {
 		return r.numericTime(c, strings.Replace(text, ",", ".", 1))
 	}
 	date, clock, zone := splitTime(text)
+	if len(date) == len("45355") && isDigits(date) && r.table.hasSerialDates(c) {
+		date = serialEpoch.AddDate(0, 0, atoi(date)).Format(time.DateOnly)
+	}
 	return r.inZone(c, r.date(c, date).Add(clock), zone)
 }
 
@@ -117,9 +121,9 @@ func (r *Row) numericTime(c *Column, text string) time.Time {
 	case r.table.options.TimeUnit == "" && len(text) == 12 && unit == "ms" && r.table.mayBeShortDates(c):
 		r.NeedOption(c, "could be Unix milliseconds or a date with a two-digit year; pass --time-unit ms or yymmdd")
 	case unit != "":
-	case serial && strings.Contains(Normalize(c.Name), "date"): // a column called "time" may count seconds
+	case serial && r.table.hasSerialDates(c):
 		unit = "excel"
-	case !serial && atoi(whole) < 1e8 && Normalize(r.table.title(c)) == "timestamp":
+	case !serial && atoi(whole) < 1e8 && Normalize(r.table.title(c)) == "timestamp" && !r.table.hasSerialDates(c):
 		unit = "s"
 	case serial:
 		r.Fail(c, "could be a spreadsheet date or a Unix time; pass --time-unit excel, or s for seconds since 1970")
@@ -135,8 +139,7 @@ func (r *Row) numericTime(c *Column, text string) time.Time {
 		r.Fail(c, "is out of range; check --time-unit")
 	}
 	if unit == "excel" {
-		epoch := time.Date(1899, time.December, 30, 0, 0, 0, 0, time.UTC)
-		return r.inZone(c, epoch.Add(time.Duration(nanos.Int64())).Round(time.Second), "")
+		return r.inZone(c, serialEpoch.Add(time.Duration(nanos.Int64())).Round(time.Second), "")
 	}
 	return time.Unix(0, nanos.Int64())
 }

@@ -1,0 +1,74 @@
+package tabular
+
+import (
+	"strings"
+
+	"github.com/granary-dev/granary/internal/lazyregexp"
+)
+
+// withExponent matches neither 12e45, which may be hexadecimal, nor the 1.2345678E7 that Java writes without loss.
+var withExponent = lazyregexp.MustCompile(`^[-+]?\d(([.,]\d+)?[eE]\+\d+|[.,]\d+[eE]\d\d\d?)$`)
+
+// precisions are the digits that a spreadsheet keeps of a long number: 6 on screen and in CSV, and 15 in a cell.
+var precisions = [...]struct{ kept, fromLength int }{{6, 12}, {15, 16}}
+
+// minZeros is the number of lost digits, in different ids, that are not all 0 by chance.
+const minZeros = 6
+
+// IsRounded reports whether a cell is a long number that has lost its last digits, so that different ids would merge.
+func (r *Row) IsRounded(c *Column) bool {
+	text := r.cell(c)
+	if len(text) < len("1E+9") || text[0] > '9' || c.Constant != "" {
+		return false
+	} else if strings.ContainsAny(text, "eE") {
+		return withExponent.MatchString(text)
+	}
+	digits := wholeDigits(text)
+	if digits != "" && isFloatID(text) && (len(digits) > 16 || len(digits) == 16 && digits > "9007199254740992") {
+		return true // a double has no more exact integers
+	}
+	for i, p := range precisions {
+		if len(digits) < p.fromLength || strings.Trim(digits[p.kept:], "0") != "" {
+			continue
+		}
+		if c.rounded[i] == nil {
+			c.rounded[i] = new(r.table.keepsOnly(c, p.kept, p.fromLength))
+		}
+		if *c.rounded[i] {
+			return true
+		}
+	}
+	return false
+}
+
+// wholeDigits returns the digits of a whole number such as -12 or 12.00, or "". A leading zero shows that it was text.
+func wholeDigits(text string) string {
+	text = strings.TrimPrefix(text, "-")
+	if i := strings.IndexAny(text, ".,"); i >= 0 && strings.Trim(text[i+1:], "0") == "" {
+		text = text[:i]
+	}
+	if !isDigits(text) || text[0] == '0' {
+		return ""
+	}
+	return text
+}
+
+// keepsOnly reports whether all long numbers of a column have zeros after the kept digits, and some use nearly all of
+// those. Ids that are made of times or round numbers end in zeros too, but from another position.
+func (t *Table) keepsOnly(c *Column, kept, fromLength int) bool {
+	seen, zeros, most := map[string]bool{}, 0, 0
+	for text := range t.values(c) {
+		digits := wholeDigits(text)
+		if len(digits) < fromLength {
+			continue
+		}
+		most = max(most, len(strings.TrimRight(digits, "0")))
+		if most > kept {
+			return false
+		} else if zeros < minZeros && !seen[digits] {
+			seen[strings.Clone(digits)] = true
+			zeros += len(digits) - kept
+		}
+	}
+	return zeros >= minZeros && most >= kept-1
+}
