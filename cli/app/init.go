@@ -149,6 +149,10 @@ func (in *initializer) run(cmd *cobra.Command) error {
 	case len(c.Entities)+2*len(c.Roles) > spec.MaxEntities:
 		return cli.Usage(cmd, "--entity may be given at most %d times", spec.MaxEntities-2*len(c.Roles))
 	}
+	in.file.SkipFew = true
+	if !cmd.Flags().Changed("scale") {
+		in.file.Scale = 0 // detected
+	}
 	in.choices.App = cmp.Or(in.choices.App, starter.AppName(filepath.Base(in.path)))
 	err := in.checkRecommend(cmd)
 	if err != nil {
@@ -177,8 +181,14 @@ func (in *initializer) read(ctx context.Context, d *starter.Draft, read dataset.
 		return err
 	}
 	events.Close()
-	if events.Bad > 0 {
-		d.Warnings = append(d.Warnings, fmt.Sprintf("skipped %s; see %s", cli.Plural(events.Bad, "bad row"), in.file.Rejects))
+	for first, err := range file.Rejects.All() {
+		rejects := cmp.Or(in.file.Rejects, d.App+"-rejects.csv")
+		if in.file.Rejects == "" {
+			in.fileFlags = append(in.fileFlags, "--rejects", rejects)
+		}
+		d.Warnings = append(d.Warnings, fmt.Sprintf("the import skips %s of %s and writes them to %s, starting with %v",
+			cli.Count(events.Bad), cli.Plural(events.Rows, "row"), rejects, &first))
+		return err
 	}
 	return nil
 }
@@ -186,6 +196,9 @@ func (in *initializer) read(ctx context.Context, d *starter.Draft, read dataset.
 func importFlags(d *starter.Draft, flags []string) []string {
 	if d.Member != "" {
 		flags = append(flags, "--member", d.Member)
+	}
+	if d.Null != nil {
+		flags = append(flags, "--null", strings.Join(d.Null, ","))
 	}
 	for _, condition := range d.Where {
 		flags = append(flags, "--where", condition)

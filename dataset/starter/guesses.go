@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/granary-dev/granary/dataset"
+	"github.com/granary-dev/granary/dataset/tabular"
 	"github.com/granary-dev/granary/internal/excerpt"
 )
 
@@ -52,11 +54,32 @@ func (d *Draft) listGuesses() {
 	}
 }
 
+// assumeNulls takes a word such as NA in a key for a missing value, which an import would ask about. The option
+// replaces the default words, so it also gets those of other columns.
+func (d *Draft) assumeNulls(o *dataset.Options, isKey func(*column) bool) {
+	var inKeys, all []string
+	for _, c := range d.columns {
+		for word, mayBeText := range c.nulls {
+			if mayBeText && isKey(c) {
+				inKeys = append(inKeys, word)
+			} else if !mayBeText || c.typ != typeString {
+				all = append(all, word)
+			}
+		}
+	}
+	if o.Null != nil || inKeys == nil {
+		return
+	}
+	d.Null = slices.Compact(slices.Sorted(slices.Values(append(all, inKeys...))))
+	o.Null = d.Null
+	d.Guesses = append(d.Guesses, fmt.Sprintf("words for a missing value: %s (change with --null)", tabular.List(d.Null)))
+}
+
 // guess skips the columns that are nil or chosen. Quoting keeps a name inside its comment.
 func (d *Draft) guess(what, flag string, columns ...*column) {
 	var quoted []string
 	for _, c := range columns {
-		if c != nil && !c.chosen {
+		if c != nil && !c.chosen && c != d.keyless {
 			quoted = append(quoted, strconv.Quote(excerpt.Of(c.Name)))
 		}
 	}

@@ -76,6 +76,10 @@ func (d *Draft) assignNames() {
 			c.key = d.names.add(c.Field + "_key")
 		}
 	}
+	if c := d.keyless; c != nil {
+		c.Field = d.names.add("stream")
+		c.key = c.Field
+	}
 	if d.currency != nil {
 		d.scale.field = d.names.add("scaled_" + d.amount.Field)
 	}

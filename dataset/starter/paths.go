@@ -32,7 +32,7 @@ func (d *Draft) describeNested(t *tabular.Table) {
 		case parents[c.Name]:
 			c.unwanted = hasMembers
 		case row != "" && inRow:
-			c.title, c.words = title, tabular.Words(title)
+			c.title, c.words = title, wordsOf(title)
 		case row != "" && c.Name != strings.TrimSuffix(row, "after")+"ts_ms":
 			c.unwanted = "outside the row of a change record"
 		case slices.Contains(t.Lists, c.Name):

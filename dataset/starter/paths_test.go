@@ -125,7 +125,7 @@ func TestWarningSaysWhyAColumnIsNotTheTime(t *testing.T) {
 	}
 	serial := file(func(i int) string { return fmt.Sprintf("%d.375", 45000+i) })
 	for want, file := range map[string]string{
-		"pass --time-unit excel": serial,
+		"pass --time-unit excel": file(func(i int) string { return fmt.Sprint(45000 + i) }),
 		"pass --time-unit s":     file(func(i int) string { return fmt.Sprint(i) }),
 		"is not a date or time":  file(func(int) string { return "soon" }),
 		"is missing in 20":       file(func(i int) string { return strings.Repeat(minute(i), i%2) }),
@@ -136,8 +136,7 @@ func TestWarningSaysWhyAColumnIsNotTheTime(t *testing.T) {
 		}
 	}
 	d := New(Choices{})
-	events, err := d.Read(t.Context(), strings.NewReader(serial),
-		dataset.Options{Options: tabular.Options{TimeUnit: "excel"}})
+	events, err := d.Read(t.Context(), strings.NewReader(serial), dataset.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,6 +1,7 @@
 package starter
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -84,6 +85,10 @@ type column struct {
 	notFormat                   [len(formats)]int
 	// notKey counts the values that an import refuses as keys, and prose those with line breaks or of great length.
 	notKey, prose int
+	// rounded counts the values that a spreadsheet has rounded.
+	rounded int
+	// nulls has the words that its cells have for a missing value, and whether each may also be a text.
+	nulls map[string]bool
 	// timeProblem says why the first value that is no time is none.
 	timeProblem *tabular.RowError
 	// fractional, padded and composite mean that some value is like 1.5, 007 and {"a": 1}.
@@ -112,17 +117,20 @@ type column struct {
 }
 
 func newColumn(c *tabular.Column) *column {
-	return &column{Column: c, title: c.Name, words: tabular.Words(c.Name), counted: map[uint64]*tally{},
-		sampled: map[uint64]int{}, integers: map[uint64]float64{}, suspects: map[string]int{}}
+	return &column{Column: c, title: c.Name, words: wordsOf(c.Name), counted: map[uint64]*tally{},
+		sampled: map[uint64]int{}, integers: map[uint64]float64{}, suspects: map[string]int{},
+		nulls: map[string]bool{}}
 }
 
 // profile summarizes the columns in one pass. It skips bad rows, which the second pass reports.
 func profile(t *tabular.Table, columns []*column, label *column) error {
 	rows := 0
+	var bad *tabular.RowError
 	for r, err := range t.Rows() {
 		if err != nil {
 			return err
-		} else if r.Err != nil || !t.Where.Matches(r) {
+		} else if r.Err != nil || !t.Where.Matches(r) || r.IsTotal() {
+			bad = cmp.Or(bad, r.Err)
 			continue
 		}
 		rows++
@@ -132,6 +140,8 @@ func profile(t *tabular.Table, columns []*column, label *column) error {
 		}
 	}
 	switch {
+	case rows == 0 && bad != nil:
+		return fmt.Errorf("found no valid row: %w", bad)
 	case rows == 0:
 		return errors.New("found no rows to examine; check --where, --delimiter and --columns")
 	case label == nil:
@@ -152,6 +162,9 @@ func (c *column) add(r *tabular.Row, positive bool) {
 		if !r.MissingText(c.Column) { // such as None, which may also be a value
 			c.notKey++
 		}
+		if _, known := c.nulls[text]; !known && text != "" {
+			c.nulls[strings.Clone(text)] = !r.MissingText(c.Column)
+		}
 		return
 	}
 	c.present.add(positive)
@@ -170,12 +183,12 @@ func (c *column) add(r *tabular.Row, positive bool) {
 
 	c.try(r, &c.notBool, func() { r.Bool(c.Column) })
 	c.try(r, &c.notNumber, func() { c.addNumber(r, text, positive) })
-	c.try(r, &c.notTime, func() { c.timeSum += float64(r.Time(c.Column).Unix()) })
-	if c.notTime == 1 && c.timeProblem == nil {
-		c.timeProblem = r.Err
-	}
+	c.addTime(r)
 	if c.notNumber > 0 {
 		c.try(r, &c.notKey, func() { r.ID(c.Column, plan.MaxIDBytes) })
+	}
+	if r.IsRounded(c.Column) {
+		c.rounded++
 	}
 	if !plan.ValidID(text) {
 		c.prose++
@@ -194,6 +207,22 @@ func (c *column) try(r *tabular.Row, misses *int, parse func()) {
 	} else if parse(); r.Err != nil && !r.Err.NeedsOption {
 		*misses++
 	}
+}
+
+// addTime tries longer than [column.try], because the rows of a day with an invalid date follow each other.
+func (c *column) addTime(r *tabular.Row) {
+	r.Err = nil
+	if c.notTime > maxMisses+c.present.rows/tolerance && (c.notTime > 100*maxMisses || !c.namesTime()) {
+		c.notTime++
+		return
+	}
+	at := r.Time(c.Column)
+	if r.Err != nil && !r.Err.NeedsOption {
+		c.notTime++
+		c.timeProblem = cmp.Or(c.timeProblem, r.Err)
+		return
+	}
+	c.timeSum += float64(at.Unix())
 }
 
 func (c *column) addNumber(r *tabular.Row, text string, positive bool) {
@@ -243,11 +272,16 @@ func (c *column) fits(misses int) bool {
 	return misses < c.present.rows && misses <= max(c.present.rows/tolerance, min(1, c.present.rows/10))
 }
 
+// isFew reports whether some rows are few enough to be skipped as bad.
+func (c *column) isFew(rows int) bool { return c.present.rows > 0 && 10*rows <= c.present.rows }
+
+func (c *column) meanTime() float64 { return c.timeSum / float64(max(1, c.present.rows-c.notTime)) }
+
 // distinct estimates the number of different values.
 func (c *column) distinct() int { return len(c.sampled) << c.level }
 
 // complete reports whether nearly every row has a value.
-func (c *column) complete() bool { return c.missing.rows <= c.present.rows/tolerance }
+func (c *column) complete() bool { return c.missing.rows == 0 || c.fits(c.missing.rows) }
 
 // unique reports whether nearly every row has a value of its own. Files repeat a few rows.
 func (c *column) unique() bool {
@@ -288,7 +322,7 @@ func (c *column) numbersRows() bool {
 func (c *column) inferType() string {
 	number := c.fits(c.notNumber)
 	switch {
-	case c.fits(c.notTime) && (!number || c.namesTime()):
+	case c.fits(c.notTime) && !number, c.namesTime() && c.isFew(c.notTime):
 		return typeTime
 	case c.notBool == 0 && !c.namesCode():
 		return typeBool

@@ -68,7 +68,7 @@ func (r *Recommender) Read(ctx context.Context, in io.ReaderAt, o dataset.Option
 	for _, role := range []struct {
 		field string
 		rank  func(*column) float64
-	}{{"user", userRank}, {"product", productRank}, {"time", timeRank}} {
+	}{{"user", userRank}, {"product", productRank}, {"time", r.timeRank}} {
 		if r.assign(role.field, role.rank) == nil {
 			return nil, fmt.Errorf("no column for %s; found: %s; pass --map %[1]s=COLUMN", role.field, tabular.List(t.Header))
 		}
@@ -86,6 +86,7 @@ func (r *Recommender) Read(ctx context.Context, in io.ReaderAt, o dataset.Option
 			r.guess("the "+c.Field, "--map "+c.Field+"=COLUMN", c)
 		}
 	}
+	r.assumeNulls(&o, func(c *column) bool { return c == r.product || c.Field == "user" })
 	r.assignPaths(t)
 	r.App, r.page.Fields = cmp.Or(r.choices.App, "app"), r.fieldList()
 	r.chooseWindows(0)
@@ -111,6 +112,10 @@ func (d *Draft) examine(ctx context.Context, in io.ReaderAt, fields []tabular.Fi
 		d.names[fields[i].Name] = !fields[i].Hint
 	}
 	t, err := tabular.Open(ctx, in, fields, o)
+	if err != nil {
+		return nil, err
+	}
+	err = checkHeader(t)
 	if err != nil {
 		return nil, err
 	}
@@ -183,6 +188,9 @@ func (r *Recommender) chooseEvent(o dataset.Options) error {
 	name := "interaction"
 	if rating := r.byField("rating"); rating != nil {
 		scale := float64(cmp.Or(o.Scale, 5))
+		if high := rating.span().high; o.Scale == 0 && (high == 10 || high == 100) {
+			scale = high
+		}
 		liked := scale * 4 / 5
 		if high := rating.span().high; high > scale || high < liked {
 			return fmt.Errorf("the highest rating in %q is %v of %v; pass --scale with the highest possible one, or "+

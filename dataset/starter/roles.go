@@ -2,10 +2,11 @@ package starter
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/granary-dev/granary/dataset/tabular"
 	"github.com/granary-dev/granary/grains/app/spec"
@@ -97,6 +98,22 @@ func (d *Draft) columnOf(t *tabular.Table, c *tabular.Column) *column {
 	return d.columns[0]
 }
 
+// checkHeader refuses a file whose first row is data, because roles are found by name.
+func checkHeader(t *tabular.Table) error {
+	values := 0
+	for i, name := range t.Header {
+		if name != "" && strings.Trim(name, "0123456789 .,:/+-TZ") == "" && strings.ContainsAny(name, "0123456789") &&
+			name != strconv.Itoa(i) { // as pandas numbers columns
+			values++
+		}
+	}
+	if values < 2 || 4*values < len(t.Header) || t.IsJSON() {
+		return nil
+	}
+	return fmt.Errorf("the file seems to have no header, because it starts with %s; name its columns with --columns",
+		tabular.List(t.Header))
+}
+
 // assignRoles completes the user's choices from the profile.
 func (d *Draft) assignRoles(t *tabular.Table) error {
 	d.omitSecrets()
@@ -117,7 +134,7 @@ func (d *Draft) assignRoles(t *tabular.Table) error {
 		d.id = d.best(idRank)
 	}
 	if d.choices.Time == nil && d.time == nil {
-		d.time = d.best(timeRank)
+		d.time = d.best(d.timeRank)
 	}
 	if d.choices.Amount == nil {
 		d.amount = d.best(amountRank)
@@ -130,7 +147,9 @@ func (d *Draft) assignRoles(t *tabular.Table) error {
 		return err
 	}
 	if len(d.entities) == 0 {
-		return errors.New("no column looks like the key of an entity, such as a user or a card; pass --entity COLUMN")
+		d.keyless = newColumn(&tabular.Column{})
+		d.entities = []*entity{{column: d.keyless}}
+		d.warn("no column looks like a key, such as a user or a card, so all events share one; --entity names a column")
 	}
 	if d.id != nil {
 		d.id.typ = typeString
@@ -156,6 +175,9 @@ func (d *Draft) unusable(c *column) string {
 		return "empty"
 	case c.composite:
 		return "not a single value"
+	case !c.isFew(c.rounded) && (c.endsWith(codeWords) || c.kind() != unknown):
+		d.warn("%q holds %s, so the app leaves it out; export the column as text", excerpt.Of(c.Name), roundedIDs)
+		return roundedIDs
 	case c.namesOutcome() && d.label == nil:
 		return "named like an outcome; --label learns one"
 	case c.namesOutcome():
@@ -189,7 +211,8 @@ func (d *Draft) best(rank func(*column) float64) (best *column) {
 
 func idRank(c *column) float64 {
 	switch {
-	case c.isProse(), c.format() != nil && !c.endsWith(idWords):
+	case c.isProse(), c.format() != nil && !c.endsWith(idWords), c.namesSide():
+	case len(c.subject()) == 1 && c.isOf(productWords): // a few orders may each have another product
 	case !c.complete() || !c.unique() || c.kind() != unknown || c.typ != typeString && c.typ != typeInt:
 	case c.isUsual("id"):
 		return 3
@@ -201,25 +224,41 @@ func idRank(c *column) float64 {
 	return 0
 }
 
-// timeRank prefers the latest times, because earlier ones are those of a birth or a sign-up.
-func timeRank(c *column) float64 {
+// timeRank goes by names, and then avoids times that are much older than others, such as those of a birth or a sign-up.
+// Among equals the first column wins, because exports list the steps of an order as they happen.
+func (d *Draft) timeRank(c *column) float64 {
+	const maxAge = 30 * 24 * 3600
+	isLater := func(other *column) bool {
+		return other.typ == typeTime && other.complete() && !other.hasWord(otherTimeWords) &&
+			other.meanTime() > c.meanTime()+maxAge
+	}
+	rank := 1.0
 	switch {
-	case c.typ != typeTime || !c.complete():
+	case c.typ != typeTime || !c.isFew(c.missing.rows):
 		return 0
 	case c.isUsual("time"):
-		return 1e12 + float64(c.distinct())
-	case c.hasWord(plannedWords):
-		return 0.5
-	case c.hasWord([]string{"timestamp"}):
-		return 1e11
+		return 1e3 + float64(c.distinct())
+	case c.hasWord(otherTimeWords):
+	case c.hasWord(eventWords):
+		rank += 8
+	default:
+		rank += 4
 	}
-	return max(1, c.timeSum/float64(c.present.rows))
+	if !slices.ContainsFunc(d.columns, isLater) {
+		rank += 2
+	}
+	if c.complete() {
+		rank++
+	}
+	return rank
 }
 
 func amountRank(c *column) float64 {
 	switch {
 	case !c.isNumber():
 	case c.isUsual("amount"):
+		return 4
+	case c.hasWord(sumWords) && !c.hasWord(unitWords) && !c.endsWith(moneyWords):
 		return 3
 	case c.namesAmount():
 		return 2
@@ -241,15 +280,27 @@ func keyRank(c *column) float64 {
 	switch k := c.kind(); {
 	case c.typ != typeString || !c.isShort() || c.isProse():
 	case k == counterpart && c.unique() && c.endsWith(idWords): // the merchant's reference for the payment
+	case k != unknown && c.endsWith([]string{"name"}): // two customers can have one name
+		return float64(2+unknown-k) - 0.5
 	case k != unknown:
 		return float64(2 + unknown - k)
-	case c.format() != nil:
+	case c.format() != nil, c.namesSide():
 		return 2
-	case c.unique():
-	case c.endsWith(idWords):
+	case c.unique(), c.isOf(periodWords):
+	case c.endsWith(idWords), productRank(c) > 0:
 		return 2
 	case c.distinct() >= minKeys && (!c.endsWith(codeWords) || c.endsWith(numberWords)):
 		return 1
+	}
+	return 0
+}
+
+// lastResortRank prefers the most values among those that repeat.
+func lastResortRank(c *column) float64 {
+	switch {
+	case c.unique(), !c.isShort(), c.isProse(), c.isOf(periodWords), c.holdsCurrencies():
+	case c.typ == typeString, c.typ == typeInt && !c.namesQuantity() && !c.namesTime():
+		return float64(c.distinct())
 	}
 	return 0
 }
@@ -281,21 +332,16 @@ func (d *Draft) detectEntities() {
 	}
 	only := func(wanted func(*column) bool) func(*column) float64 {
 		return func(c *column) float64 {
-			if !wanted(c) {
+			isSame := func(e *entity) bool { return slices.Equal(e.subject(), c.subject()) }
+			if !wanted(c) || slices.ContainsFunc(d.entities, isSame) {
 				return 0
 			}
 			return keyRank(c)
 		}
 	}
-	anyRepeated := func(c *column) float64 {
-		if c.unique() || c.typ != typeString && c.typ != typeInt || !c.isShort() || c.isProse() {
-			return 0
-		}
-		return float64(c.distinct())
-	}
 	mostKeys := func(c *column) float64 { return min(1, keyRank(c)) * float64(c.distinct()) }
 	isNamed := func(c *column) bool { return c.kind() != unknown }
-	add(only(func(c *column) bool { return isNamed(c) && c.complete() }), only(isNamed), mostKeys, anyRepeated)
+	add(only(func(c *column) bool { return isNamed(c) && c.complete() }), only(isNamed), mostKeys, lastResortRank)
 	add(only(func(c *column) bool { return c.kind() == counterpart && c.distinct() > 1 }))
 	for range maxDetected - len(d.entities) {
 		add(only(func(c *column) bool { return c.distinct() > 1 }))
@@ -368,7 +414,7 @@ func (d *Draft) explainUnreadTime() {
 		switch {
 		case !named || c.chosen || c.composite || c.present.rows == 0:
 			continue
-		case c.typ == typeTime && !c.complete():
+		case c.typ == typeTime && !c.isFew(c.missing.rows):
 			d.warn("%q is not the event time, because it is missing in %d of the rows",
 				excerpt.Of(c.Name), c.missing.rows)
 		case c.typ != typeTime && c.timeProblem != nil:

@@ -16,6 +16,9 @@ const (
 	trackData     = "magnetic stripe data"
 )
 
+// roundedIDs is the reason for leaving out a column in which different ids have merged.
+const roundedIDs = "ids that a spreadsheet has rounded"
+
 // minCards is the number of valid check digits that is more than chance, in a column that is not named like a card.
 const minCards = 5
 
@@ -82,9 +85,14 @@ func (d *Draft) omitSecrets() {
 
 // checkCardKey refuses to let a shop or a country decide because the card's only key was left out.
 func (d *Draft) checkCardKey() error {
-	i := slices.IndexFunc(d.columns, func(c *column) bool { return c.omitted == cardNumbers })
+	i := slices.IndexFunc(d.columns, func(c *column) bool {
+		return c.omitted == cardNumbers || c.omitted == roundedIDs && c.kind() <= instrument
+	})
 	if i < 0 || len(d.entities) > 0 && (d.entities[0].chosen || d.entities[0].kind() <= instrument) {
 		return nil
+	} else if d.columns[i].omitted == roundedIDs {
+		return fmt.Errorf("%q holds %s; export the column as text, or choose a key with --entity COLUMN",
+			excerpt.Of(d.columns[i].Name), roundedIDs)
 	}
 	return fmt.Errorf("%q holds card numbers, which an app would store unmasked, and no other column is named like a "+
 		"card or customer; export your payment provider's card fingerprint instead, or choose a key with --entity COLUMN",

@@ -186,6 +186,9 @@ func (d *Draft) fieldList(items ...string) string {
 			compute(c.key, typeString, c.keyValue(), "  # these stand for no key")
 		}
 	}
+	if d.keyless != nil {
+		compute(d.keyless.Field, typeString, "'all'", "  # one key for all events; replace it with a user or a card")
+	}
 	for _, g := range d.groups {
 		compute(g.field, typeString, fmt.Sprintf(g.value, g.of.key), "")
 	}

@@ -4,6 +4,7 @@
 package starter
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -49,6 +50,8 @@ type Draft struct {
 	Map map[string]string
 	// Ignore has the columns that an import must not send.
 	Ignore []string
+	// Null has the words for a missing value that an import needs, if the user has named none.
+	Null []string
 	// Where has the conditions that an import needs.
 	Where []string
 	// Member names the JSON array with the rows, if the user has not.
@@ -66,6 +69,8 @@ type Draft struct {
 	entities                []*entity
 	sides                   *sides
 	groups                  []*group
+	// keyless is the constant key of a file without one, and otherwise nil. It is not among the columns.
+	keyless *column
 	// currency is nil unless the amounts are in several.
 	currency *column
 	scale    scale
@@ -87,7 +92,7 @@ func (d *Draft) Read(ctx context.Context, in io.ReaderAt, o dataset.Options) (*d
 	if err != nil {
 		return nil, err
 	}
-	if err := d.listColumns(t); err != nil {
+	if err := cmp.Or(checkHeader(t), d.listColumns(t)); err != nil {
 		return nil, err
 	}
 	if err := profile(t, d.columns, d.label); err != nil {
@@ -98,6 +103,10 @@ func (d *Draft) Read(ctx context.Context, in io.ReaderAt, o dataset.Options) (*d
 	}
 	d.widenTypes()
 	d.listGuesses()
+	d.assumeNulls(&o, func(c *column) bool {
+		return c == d.id || slices.ContainsFunc(d.entities, func(e *entity) bool { return e.column == c }) ||
+			slices.ContainsFunc(d.groups, func(g *group) bool { return g.of == c })
+	})
 	d.checkRiskThresholds()
 	d.assignNames()
 	d.assignPaths(t)

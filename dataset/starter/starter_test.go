@@ -194,7 +194,6 @@ func TestErrors(t *testing.T) {
 		want    string
 	}{
 		{"user,bad\n", Choices{}, "no rows"},
-		{"a,b\n1.5,2.5\n", Choices{}, "pass --entity"},
 		{"user,bad\nann,0\n", Choices{Label: "fraud"}, `--label "fraud" matches no column`},
 		{"user,bad\nann,0\n", Choices{Label: "bad"}, "never true"},
 		{"user,bad\nann,maybe\n", Choices{Label: "bad"}, "values other than"},

@@ -84,8 +84,13 @@ func (d *Draft) measure(ctx context.Context, event *plan.Event, events *dataset.
 			amounts[code] = append(amounts[code], row[amount].(float64))
 		}
 	}
-	if d.burst = defaultBurst; d.time != nil {
+	switch {
+	case d.time != nil:
 		d.burst = max(minBurst, int(rarelyExceeded(bursts))+1)
+	case d.keyless != nil: // any rate may be usual
+		d.burst = max(defaultBurst, events.Len)
+	default:
+		d.burst = defaultBurst
 	}
 	scaled := amounts[""]
 	if d.currency != nil {
