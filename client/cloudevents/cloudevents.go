@@ -1,10 +1,9 @@
 // Package cloudevents turns CloudEvents 1.0, as JSON one a line or as HTTP carries them, into the events of Granary's API.
 //
-// Here live the strict JSON scanner, the mapping of attributes to fields ([Decode]), the reader of lines ([Reader]) and
+// Here live the mapping of attributes to fields ([Decode]), the reader of lines ([Reader]) and
 // the three modes of the HTTP binding ([FromHTTP]).
 // Here never live connections, retries or knowledge of kinds: whether a grain exists and whether its payload fits is
-// for the gateway to say. The package imports generated API messages only, so that the command line, the gateway and
-// programs of others can share it.
+// for the gateway to say. The command line and the gateway share the package.
 //
 // Invariant: what [Decode] accepts is well-formed JSON that says each thing once, and every value in the event is
 // exactly what the line said. What cannot be kept exactly (a big integer, a lone surrogate, a second "id") is refused
@@ -25,6 +24,7 @@ package cloudevents
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -87,16 +87,27 @@ func (m mode) decode(line []byte) (*decoder, error) {
 	if len(line) > MaxLine {
 		return nil, tooLong
 	}
-	d, s := m.decoder(), m.scanner(line)
-	if err := s.document(func(name string) error { return d.attribute(s, name) }); err != nil {
+	s := m.scanner(line, "")
+	if s.PeekKind() == '[' {
+		return nil, wrong("", "the input is an array; write one event per line, for example with: jq -c '.[]'")
+	}
+	d, err := s.event()
+	if err != nil {
 		return nil, err
 	}
-	return d, d.finish()
+	return d, cmp.Or(s.end("; write one event per line"), d.finish())
 }
 
-func (m mode) decoder() *decoder {
-	return &decoder{mode: m, event: &granaryv1.Event{}, seen: map[string]struct{}{}}
+// event reads the attributes of an event, for [decoder.finish] to check.
+func (s *scanner) event() (*decoder, error) {
+	if err := s.open('{', "an event as a JSON object"); err != nil {
+		return nil, err
+	}
+	d := s.decoder()
+	return d, s.members(func(name string) error { return d.attribute(s, name) })
 }
+
+func (m mode) decoder() *decoder { return &decoder{mode: m, event: &granaryv1.Event{}} }
 
 var tooLong = wrong("", "the line exceeds %d bytes; split the data into several events", MaxLine)
 
@@ -104,7 +115,6 @@ var tooLong = wrong("", "the line exceeds %d bytes; split the data into several 
 type decoder struct {
 	mode
 	event       *granaryv1.Event
-	seen        map[string]struct{}
 	version     string
 	contentType string
 	data        *structpb.Value
@@ -114,16 +124,12 @@ type decoder struct {
 
 // attribute takes the member called name, whose value is next in s.
 func (d *decoder) attribute(s *scanner, name string) error {
-	if _, twice := d.seen[name]; twice {
-		return s.twice()
-	}
-	d.seen[name] = struct{}{}
-	start := s.at
+	start := s.InputOffset()
 	v, err := s.value()
 	if err != nil {
 		return err
 	} else if name == "data" {
-		d.dataText = bytes.TrimSpace(s.data[start:s.at])
+		d.dataText = bytes.TrimLeft(s.data[start:s.InputOffset()], ": \t\r\n")
 	}
 	return d.take(name, v)
 }
@@ -309,7 +315,7 @@ func (d *decoder) finishBinary() error {
 }
 
 func (d *decoder) finishBinaryJSON(raw []byte) error {
-	v, err := d.scanner(raw, step{name: "data_base64"}).single()
+	v, err := d.scanner(raw, "data_base64").single()
 	if err != nil {
 		return err
 	}

@@ -111,13 +111,13 @@ func TestRefused(t *testing.T) {
 		return `{"x":` + strings.Repeat("[", levels-1) + strings.Repeat("]", levels-1) + `}`
 	}
 	for _, test := range []struct{ name, line, want string }{
-		{"not UTF-8", string(event("{\"x\":\"a\xffb\"}")), "data.x: string is not valid UTF-8"},
-		{"name not UTF-8", string(event("{\"a\xff\":1}")), "data: string is not valid UTF-8"},
-		{"overlong UTF-8", string(event("{\"x\":\"\xc0\x80\"}")), "data.x: string is not valid UTF-8"},
+		{"not UTF-8", string(event("{\"x\":\"a\xffb\"}")), "data.x: invalid JSON at byte 86: invalid UTF-8"},
+		{"name not UTF-8", string(event("{\"a\xff\":1}")), "data: invalid JSON at byte 82: invalid UTF-8"},
+		{"overlong UTF-8", string(event("{\"x\":\"\xc0\x80\"}")), "data.x: invalid JSON at byte 85: invalid UTF-8"},
 		{"raw control character", string(event("{\"x\":\"a\tb\"}")),
-			"data.x: invalid JSON at byte 86: unescaped control character (0x9) in a string"},
-		{"NUL", "\x00", `invalid JSON at byte 1: expected an object, found '\x00'`},
-		{"bad byte", "\xff", "invalid JSON at byte 1: expected an object, found byte 0xff"},
+			`data.x: invalid JSON at byte 86: invalid character '\t' in string (expecting non-control character)`},
+		{"NUL", "\x00", `invalid JSON at byte 1: invalid character '\x00' at start of value`},
+		{"bad byte", "\xff", `invalid JSON at byte 1: invalid character '\xff' at start of value`},
 		{"too deep", string(event(nested(65))), "nesting exceeds 64 levels"},
 		{"bomb of lists", string(event(strings.Repeat("[", 1_000_000))), "nesting exceeds 64 levels"},
 		{"bomb of objects", strings.Repeat(`{"a":`, 500_000), "nesting exceeds 64 levels"},

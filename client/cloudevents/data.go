@@ -30,7 +30,3 @@ func DataFromHTTP(header http.Header, body []byte, most int) (data []Data, batch
 
 // mode selects between [FromHTTP] and [DataFromHTTP].
 type mode struct{ verbatim bool }
-
-func (m mode) scanner(data []byte, path ...step) *scanner {
-	return &scanner{mode: m, data: data, path: path}
-}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/go-json-experiment/json/jsontext"
 	"google.golang.org/protobuf/types/known/structpb"
 
 	"github.com/granary-dev/granary/internal/charset"
@@ -57,7 +58,7 @@ func (m mode) fromHTTP(header http.Header, body []byte, most int) (events []*dec
 	}
 	switch {
 	case media == structuredType:
-		if s := (scanner{data: body}); s.peek() == '[' {
+		if jsontext.Value(body).Kind() == '[' {
 			return nil, false, wrong("Content-Type", "is %s, but the body is an array; use %s", media, batchedType)
 		}
 		return one(m.decode(body))
@@ -91,36 +92,30 @@ func single(header http.Header, name string) (string, error) {
 
 // decodeBatch reads an array of events.
 func (m mode) decodeBatch(body []byte, most int) (events []*decoder, err error) {
-	s := m.scanner(body)
-	if s.peek() != '[' {
-		return nil, s.broken("expected an array of events, found %s", s.found())
+	s := m.scanner(body, "")
+	s.outer++
+	if err := s.open('[', "an array of events"); err != nil {
+		return nil, err
 	}
-	s.at++
-	for s.peek() != ']' {
+	err = s.items(']', func() error {
 		if len(events) == most {
-			return nil, wrong("", "the batch has more than %d events; split it", most)
+			return wrong("", "the batch has more than %d events; split it", most)
 		}
-		if len(events) > 0 {
-			if err := s.expect(',', "a comma or ]"); err != nil {
-				return nil, err
-			}
+		d, err := s.event()
+		if err == nil {
+			err = d.finish()
 		}
-		s.path = append(s.path[:0], step{element: true, index: len(events)})
-		if s.peek() != '{' {
-			return nil, s.broken("expected an event as a JSON object, found %s", s.found())
-		}
-		d := m.decoder()
-		if err := s.object(func(name string) error { return d.attribute(s, name) }); err != nil {
-			return nil, inBatch(err, len(events))
-		}
-		if err := d.finish(); err != nil {
-			return nil, inBatch(err, len(events))
+		if err != nil {
+			return inBatch(err, len(events))
 		}
 		events = append(events, d)
+		return nil
+	})
+	if err == nil {
+		err = s.end("")
 	}
-	s.path, s.at = nil, s.at+1
-	if s.peek(); s.at < len(s.data) {
-		return nil, s.broken("unexpected %s after the end of the batch", s.found())
+	if err != nil {
+		return nil, err
 	}
 	return events, nil
 }
@@ -179,7 +174,7 @@ func (m mode) decodeBinary(header http.Header, contentType string, body []byte) 
 		return d, d.finishAttributes()
 	case contentType == "" || isJSON(contentType):
 		body = charset.TrimMark(body)
-		v, err := m.scanner(body, step{name: "data"}).single()
+		v, err := m.scanner(body, "data").single()
 		if err != nil {
 			return nil, err
 		}

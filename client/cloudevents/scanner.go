@@ -2,72 +2,104 @@ package cloudevents
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
+	"io"
 	"strconv"
 	"strings"
-	"unicode/utf8"
+	"sync"
 
+	"github.com/go-json-experiment/json/jsontext"
 	"google.golang.org/protobuf/types/known/structpb"
 )
 
 // maxDepth is how deep data may nest: as deep as the messages of a grain may.
 const maxDepth = 64
 
-// scanner reads JSON (RFC 8259) and refuses what readers of JSON disagree about: members given twice, numbers that a
-// double cannot hold, broken UTF-8 and lone surrogates.
+// scanner turns JSON into values, and refuses what readers of JSON disagree about. Package jsontext finds members given
+// twice, invalid UTF-8 and lone surrogates, and [scanner.number] the numbers that a double cannot hold.
 type scanner struct {
 	mode
+	*jsontext.Decoder
 	data []byte
-	at   int
-	// path to the value that is being read, for errors.
-	path  []step
-	depth int
+	// root is the field that has the data, for errors.
+	root string
+	// outer counts the levels that enclose an event's data.
+	outer int
 }
 
-// step is one part of a path: a member, or an element of a list.
-type step struct {
-	name    string
-	element bool
-	index   int
+// decoders saves a third of the allocations for a single event.
+var decoders = sync.Pool{New: func() any { return new(jsontext.Decoder) }}
+
+func (m mode) scanner(data []byte, root string) *scanner {
+	d := decoders.Get().(*jsontext.Decoder)
+	d.Reset(bytes.NewBuffer(data))
+	return &scanner{mode: m, Decoder: d, data: data, root: root, outer: 1}
 }
 
-// fail is an error about the value being read.
-func (s *scanner) fail(format string, args ...any) error { return wrong(s.field(), format, args...) }
-
-// broken is an error about text that is not JSON, with the place in the line.
-func (s *scanner) broken(format string, args ...any) error {
-	return s.fail("invalid JSON at byte %d: %s", s.at+1, fmt.Sprintf(format, args...))
+// fail returns an error about the latest value.
+func (s *scanner) fail(format string, args ...any) error {
+	return wrong(s.field(s.StackPointer()), format, args...)
 }
 
-func (s *scanner) field() string {
-	var b strings.Builder
-	for i, p := range s.path {
-		switch {
-		case p.element:
-			fmt.Fprintf(&b, "[%d]", p.index)
-		case i > 0:
-			b.WriteString("." + clip(p.name))
-		default:
-			b.WriteString(clip(p.name))
+// field spells a pointer as in data.items[3].price.
+func (s *scanner) field(at jsontext.Pointer) string {
+	field, level := s.root, 0
+	for step := range at.Tokens() {
+		level++
+		if kind, _ := s.StackIndex(min(level, s.StackDepth())); kind == '[' {
+			field += "[" + step + "]"
+		} else {
+			field += "." + clip(step)
 		}
 	}
-	return b.String()
+	return strings.TrimPrefix(field, ".")
 }
 
-// document reads one object that is all of the data, and calls member at the value of each member.
-func (s *scanner) document(member func(name string) error) error {
-	switch c := s.peek(); {
-	case c == '[':
-		return s.fail("the input is an array; write one event per line, for example with: jq -c '.[]'")
-	case s.at == len(s.data):
-		return s.fail("the input is empty; expected one event as a JSON object")
-	case c != '{':
-		return s.broken("expected an object, found %s", s.found())
+func (s *scanner) token() (jsontext.Token, error) {
+	t, err := s.ReadToken()
+	switch syntax, ok := errors.AsType[*jsontext.SyntacticError](err); {
+	case ok && errors.Is(err, jsontext.ErrDuplicateName):
+		return t, wrong(s.field(syntax.JSONPointer), "appears more than once")
+	case ok:
+		return t, wrong(s.field(syntax.JSONPointer), "invalid JSON at byte %d: %v", syntax.ByteOffset+1, syntax.Err)
+	case errors.Is(err, io.EOF):
+		return t, s.fail("the input is empty; expected JSON")
+	case s.StackDepth() > s.outer+maxDepth:
+		return t, wrong("", "nesting exceeds %d levels", maxDepth)
 	}
-	if err := s.object(member); err != nil {
-		return err
+	return t, err
+}
+
+// open reads the bracket that starts an object or an array.
+func (s *scanner) open(bracket jsontext.Kind, what string) error {
+	if next := s.PeekKind(); next != bracket && next != 0 {
+		return wrong("", "expected %s", what)
 	}
-	return s.end()
+	_, err := s.token()
+	return err
+}
+
+// items calls read for each item or member up to the closing bracket.
+func (s *scanner) items(closing jsontext.Kind, read func() error) error {
+	for s.PeekKind() != closing {
+		if err := read(); err != nil {
+			return err
+		}
+	}
+	_, err := s.token()
+	return err
+}
+
+// members calls read at the value of each member of an open object.
+func (s *scanner) members(read func(name string) error) error {
+	return s.items('}', func() error {
+		name, err := s.token()
+		if err != nil {
+			return err
+		}
+		return read(name.String())
+	})
 }
 
 // single reads one value that is all of the data.
@@ -76,167 +108,57 @@ func (s *scanner) single() (*structpb.Value, error) {
 	if err != nil {
 		return nil, err
 	}
-	return v, s.end()
+	return v, s.end("")
 }
 
-func (s *scanner) end() error {
-	if s.peek(); s.at < len(s.data) {
-		return s.broken("unexpected %s after the end of the object; write one event per line", s.found())
+// end checks that nothing follows. The scanner cannot be used after it.
+func (s *scanner) end(hint string) error {
+	defer decoders.Put(s.Decoder)
+	if rest := bytes.TrimLeft(s.data[s.InputOffset():], " \t\r\n"); len(rest) > 0 {
+		return s.fail("invalid JSON at byte %d: text follows the value%s", len(s.data)-len(rest)+1, hint)
 	}
 	return nil
-}
-
-// peek skips white space and returns the next byte, 0 at the end.
-func (s *scanner) peek() byte {
-	for ; s.at < len(s.data); s.at++ {
-		switch c := s.data[s.at]; c {
-		case ' ', '\t', '\n', '\r':
-		default:
-			return c
-		}
-	}
-	return 0
-}
-
-// found describes what stands at the place where something else was wanted.
-func (s *scanner) found() string {
-	if s.at >= len(s.data) {
-		return "end of input"
-	}
-	r, size := utf8.DecodeRune(s.data[s.at:])
-	if r == utf8.RuneError && size <= 1 {
-		return fmt.Sprintf("byte %#x", s.data[s.at])
-	}
-	return strconv.QuoteRune(r)
 }
 
 func (s *scanner) value() (*structpb.Value, error) {
-	switch c := s.peek(); {
-	case c == '{':
-		return s.structValue()
-	case c == '[':
-		return s.listValue()
-	case c == '"':
-		text, err := s.text()
-		if err != nil {
-			return nil, err
-		}
-		return structpb.NewStringValue(text), nil
-	case c == '-' || c >= '0' && c <= '9':
-		return s.number()
-	}
-	return s.literal()
-}
-
-func (s *scanner) literal() (*structpb.Value, error) {
-	switch rest := s.data[s.at:]; {
-	case bytes.HasPrefix(rest, []byte("true")):
-		s.at += len("true")
-		return structpb.NewBoolValue(true), nil
-	case bytes.HasPrefix(rest, []byte("false")):
-		s.at += len("false")
-		return structpb.NewBoolValue(false), nil
-	case bytes.HasPrefix(rest, []byte("null")):
-		s.at += len("null")
-		return structpb.NewNullValue(), nil
-	}
-	return nil, s.broken("expected a value, found %s", s.found())
-}
-
-func (s *scanner) structValue() (*structpb.Value, error) {
-	out := &structpb.Struct{Fields: map[string]*structpb.Value{}}
-	err := s.object(func(name string) (err error) {
-		if _, twice := out.Fields[name]; twice {
-			return s.twice()
-		}
-		out.Fields[name], err = s.value()
-		return err
-	})
-	return structpb.NewStructValue(out), err
-}
-
-// twice is the error about a member that the object had before.
-func (s *scanner) twice() error { return s.fail("appears more than once") }
-
-// object reads an object and calls member at the value of each member.
-func (s *scanner) object(member func(name string) error) error {
-	if err := s.enter(); err != nil {
-		return err
-	}
-	for first := true; s.peek() != '}'; first = false {
-		if !first {
-			if err := s.expect(',', "a comma or }"); err != nil {
-				return err
-			}
-		}
-		if err := s.member(member); err != nil {
-			return err
-		}
-	}
-	s.leave()
-	return nil
-}
-
-func (s *scanner) member(member func(name string) error) error {
-	if s.peek() != '"' {
-		return s.broken("expected a quoted member name, found %s", s.found())
-	}
-	name, err := s.text()
+	t, err := s.token()
 	if err != nil {
-		return err
-	}
-	if err := s.expect(':', "a colon"); err != nil {
-		return err
-	}
-	s.path = append(s.path, step{name: name})
-	if err := member(name); err != nil {
-		return err
-	}
-	s.path = s.path[:len(s.path)-1]
-	return nil
-}
-
-func (s *scanner) listValue() (*structpb.Value, error) {
-	if err := s.enter(); err != nil {
 		return nil, err
 	}
-	out := &structpb.ListValue{}
-	for s.peek() != ']' {
-		if len(out.Values) > 0 {
-			if err := s.expect(',', "a comma or ]"); err != nil {
-				return nil, err
-			}
-		}
-		s.path = append(s.path, step{element: true, index: len(out.Values)})
-		v, err := s.value()
-		if err != nil {
-			return nil, err
-		}
-		s.path = s.path[:len(s.path)-1]
-		out.Values = append(out.Values, v)
+	switch t.Kind() {
+	case '{':
+		object := &structpb.Struct{Fields: map[string]*structpb.Value{}}
+		return structpb.NewStructValue(object), s.members(func(name string) (err error) {
+			object.Fields[name], err = s.value()
+			return err
+		})
+	case '[':
+		list := &structpb.ListValue{}
+		return structpb.NewListValue(list), s.items(']', func() error {
+			item, err := s.value()
+			list.Values = append(list.Values, item)
+			return err
+		})
+	case '"':
+		return structpb.NewStringValue(t.String()), nil
+	case '0':
+		return s.number(t.String())
+	case 'n':
+		return structpb.NewNullValue(), nil
 	}
-	s.leave()
-	return structpb.NewListValue(out), nil
+	return structpb.NewBoolValue(t.Bool()), nil
 }
 
-// enter steps over the opening bracket, leave over the closing one.
-func (s *scanner) enter() error {
-	if s.depth++; s.depth > maxDepth+1 { // the event itself is one
-		return wrong("", "nesting exceeds %d levels", maxDepth)
+// number accepts what a double holds: whole numbers exactly, others as the nearest.
+func (s *scanner) number(text string) (*structpb.Value, error) {
+	const exactDigits = 15
+	f, err := strconv.ParseFloat(text, 64)
+	switch {
+	case s.verbatim:
+	case err != nil:
+		return nil, s.fail("the number %s is too large", clip(text))
+	case len(text) > exactDigits && !strings.ContainsAny(text, ".eE") && fmt.Sprintf("%.0f", f) != text:
+		return nil, s.fail("the number %s would lose precision; write it as a string: \"%[1]s\"", clip(text))
 	}
-	s.at++
-	return nil
-}
-
-func (s *scanner) leave() {
-	s.depth--
-	s.at++
-}
-
-func (s *scanner) expect(c byte, what string) error {
-	if s.peek() != c || s.at >= len(s.data) {
-		return s.broken("expected %s, found %s", what, s.found())
-	}
-	s.at++
-	return nil
+	return structpb.NewNumberValue(f), nil
 }
