@@ -213,7 +213,8 @@ func unzip(f *zip.File, stored int64) source {
 	}
 }
 
-// choose opens the part that a flag names, or else the only one that has the required columns.
+// choose opens the part that a flag names, or else the only one that has the required columns. One that is
+// less like a table than another, such as a sheet of notes, does not count.
 func (t Table) choose(flag, wanted string, names []string, open func(Table, string) (*Table, error)) (*Table, error) {
 	trials := names
 	if wanted != "" {
@@ -237,8 +238,11 @@ func (t Table) choose(flag, wanted string, names []string, open func(Table, stri
 		part.OtherParts = append(others, t.OtherParts...)
 		opened, err := open(part, name)
 		switch {
+		case err == nil && (found == nil || opened.breadth() > found.breadth()):
+			found, readable = opened, []string{name}
+		case err == nil && opened.breadth() == found.breadth():
+			readable = append(readable, name)
 		case err == nil:
-			found, readable = opened, append(readable, name)
 		case errors.Is(err, errUnreadable), errors.Is(err, errExpands), t.ctx.Err() != nil:
 			return nil, fmt.Errorf("%q: %w", excerpt.Of(name), err)
 		case errors.Is(failure, errEmpty):
@@ -254,6 +258,17 @@ func (t Table) choose(flag, wanted string, names []string, open func(Table, stri
 		return nil, failure
 	}
 	return found, nil
+}
+
+// breadth counts the columns of the fields, or without fields all columns. It stops at two, so that the user chooses
+// among tables of different widths.
+func (t *Table) breadth() (n int) {
+	for i, name := range t.Header {
+		if name != "" && (len(t.fields) == 0 || t.isBound(i)) {
+			n++
+		}
+	}
+	return min(n, 2)
 }
 
 // matchPart prefers the exact name, and otherwise ignores case and directories.

@@ -8,26 +8,42 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/granary-dev/granary/internal/excerpt"
 	"github.com/granary-dev/granary/internal/lazyregexp"
 )
 
+// Spaces is the delimiter of columns that are aligned with any number of spaces.
+const Spaces = "spaces"
+
 var (
 	errOpenQuote  = errors.New("a quote is not closed")
-	errAfterQuote = errors.New(`text follows a closing quote; write a quote inside quotes as ""`)
-	errTooWide    = errors.New("more than 16,384 columns; remove unused ones, or check --delimiter")
+	errAfterQuote = errors.New(`text follows a closing quote; write a quote inside quotes as "", ` +
+		`or pass --escape backslash if the file has \"`)
+	errTooWide = errors.New("more than 16,384 columns; remove unused ones, or check --delimiter")
 
 	// decoration matches the rules and row counts of SQL shells.
 	decoration = lazyregexp.MustCompile(`^(?:[-+|,;:\s]*---[-+|,;:\s]*|\(\d+ rows?( affected)?\)|` +
 		`\d+ rows? (in set.*|selected\.)|Completion time: .*)$`)
 )
 
-// splitter splits rows into cells. encoding/csv either refuses a quote in an unquoted cell or, with LazyQuotes, lets
-// a stray one swallow the following rows. It also has no limit on the size of a row.
+// splitter splits rows into cells. encoding/csv turns a quoted CRLF into LF, which changes the hashes of imported rows.
+// It either refuses a quote in an unquoted cell or, with LazyQuotes, lets a stray one swallow the following rows. It
+// also has no limit on the size of a row.
 type splitter struct {
-	delimiter string
+	delimiter          string
+	aligned, backslash bool
 	// more returns the next line, after the line break before it, for a quoted cell that continues there.
 	more func() (string, bool)
 	size int
+}
+
+func (t *Table) newSplitter(delimiter string, more func() (string, bool)) splitter {
+	s := splitter{delimiter: delimiter, aligned: delimiter == Spaces, more: more}
+	s.backslash = t.options.Escape == "backslash"
+	if s.aligned {
+		s.delimiter = " "
+	}
+	return s
 }
 
 func (s *splitter) split(cells []string, text string) ([]string, error) {
@@ -35,6 +51,9 @@ func (s *splitter) split(cells []string, text string) ([]string, error) {
 	for found := true; found; {
 		if len(cells) == maxColumns {
 			return cells, errTooWide
+		}
+		if s.aligned {
+			text = strings.TrimSpace(text)
 		}
 		var cell string
 		if quoted, ok := strings.CutPrefix(strings.TrimLeft(text, " "), `"`); ok && s.startsCell(text) {
@@ -68,6 +87,9 @@ func (s *splitter) unquote(text string) (cell, rest string, err error) {
 				return "", "", errOpenQuote
 			}
 			b.WriteString(before)
+		case s.backslash && (len(before)-len(strings.TrimRight(before, `\`)))%2 == 1:
+			b.WriteString(before[:len(before)-1] + `"`)
+			text = after
 		case strings.HasPrefix(after, `"`):
 			b.WriteString(before + `"`)
 			text = after[1:]
@@ -92,10 +114,10 @@ func (t *Table) findHeader(head []string) error {
 		}
 		for _, delimiter := range delimiters {
 			end := i + 1
-			s := splitter{delimiter: delimiter, more: func() (string, bool) {
+			s := t.newSplitter(delimiter, func() (string, bool) {
 				end++
 				return "\n" + head[min(end, len(head))-1], end <= len(head)
-			}}
+			})
 			cells, err := s.split(nil, text)
 			if errors.Is(err, errTooWide) {
 				tooWide = min(tooWide, i+1)
@@ -108,12 +130,30 @@ func (t *Table) findHeader(head []string) error {
 			}
 		}
 	}
+	if t.looksAligned(head) {
+		return fmt.Errorf("line %d has only one column, %q; if spaces separate the columns, pass --delimiter %s",
+			t.headerLine, excerpt.Of(t.Header[0]), Spaces)
+	}
 	if len(t.options.Columns) > 0 {
 		t.Header, t.headerLine = t.options.Columns, 0
 	} else if tooWide <= max(t.headerLine, 1) && !slices.Equal(best, completeHeader) {
 		return fmt.Errorf("line %d has %w", tooWide, errTooWide)
 	}
 	return nil
+}
+
+// looksAligned reports whether the header is one unknown column, and a later line has a word for each expected column.
+func (t *Table) looksAligned(head []string) bool {
+	if t.options.Delimiter != "" || len(t.Header) != 1 {
+		return false
+	}
+	columns := len(t.options.Columns)
+	if columns == 0 && t.scoreHeader(t.Header)[0] == 0 {
+		columns = len(strings.Fields(t.Header[0]))
+	}
+	return columns > 1 && slices.ContainsFunc(head[t.headerLine:], func(line string) bool {
+		return len(strings.Fields(line)) == columns
+	})
 }
 
 var completeHeader = []int{math.MaxInt}
@@ -150,7 +190,7 @@ func (t *Table) delimitedRows(text source, yield func(*Row) bool) error {
 	if err != nil {
 		return err
 	}
-	s := splitter{delimiter: t.delimiter, more: l.continuation}
+	s := t.newSplitter(t.delimiter, l.continuation)
 	r := &Row{table: t}
 	firstWidth := 0
 	for text, ok := l.next(); ok; text, ok = l.next() {
@@ -160,9 +200,6 @@ func (t *Table) delimitedRows(text source, yield func(*Row) bool) error {
 		var err error
 		r.Line, r.Err = l.line, nil
 		r.Cells, err = s.split(r.Cells[:0], text)
-		if errors.Is(err, errAfterQuote) && l.line == r.Line { // Spark and MySQL escape quotes with a backslash
-			r.Cells, err = s.split(r.Cells[:0], strings.ReplaceAll(text, `\"`, `""`))
-		}
 		switch {
 		case err != nil && l.line > r.Line: // the start of the next row is unknown
 			return cmp.Or(l.err, fmt.Errorf("line %d: %w", r.Line, errOpenQuote))
@@ -187,7 +224,8 @@ func (t *Table) delimitedRows(text source, yield func(*Row) bool) error {
 	return l.err
 }
 
-// joinsRows reports whether a cell of several lines is more likely whole rows between two stray quotes.
+// joinsRows reports whether a cell of several lines is more likely whole rows between two stray quotes. Such a
+// file is valid CSV, so any parser would lose those rows silently.
 func (t *Table) joinsRows(cells []string, firstLine string) bool {
 	isSpaced := func(text string) bool {
 		return strings.Count(text, t.delimiter) == strings.Count(text, t.delimiter+" ")

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/go-json-experiment/json/jsontext"
+
 	"github.com/granary-dev/granary/internal/lazyregexp"
 )
 
@@ -150,6 +152,12 @@ func (t *Table) jsonRows(all objects, yield func(*Row) bool) error {
 		}
 		return yield(r)
 	})
+}
+
+// hasInvalidEscape reports whether a cell has a lone surrogate, which reads as U+FFFD.
+func (r *Row) hasInvalidEscape(c *Column) bool {
+	isInvalid := func(i int) bool { return i < len(r.raw) && r.raw[i] != nil && !jsontext.Value(r.raw[i]).IsValid() }
+	return slices.ContainsFunc(c.indexes, isInvalid)
 }
 
 func (r *Row) setMember(name string, _ []string, value []byte) {

@@ -22,7 +22,7 @@ var (
 )
 
 // jsonScanner finds where the values of a JSON document start and end, and leaves their validation to the caller.
-// json.Decoder has no line numbers and no limit on a value's size, and it refuses Python's NaN.
+// The decoders of encoding/json and jsontext refuse Python's NaN, and cannot go on after a bad row.
 type jsonScanner struct {
 	in   *bufio.Reader
 	line int

@@ -25,7 +25,8 @@ const (
 
 var errCorruptParquet = unreadable(0, errors.New("corrupt or encrypted Parquet metadata"))
 
-// checkParquet returns the footer. It checks the sizes that a file declares, which the library allocates unchecked.
+// checkParquet returns the footer. It checks the sizes that a file declares, which the library allocates unchecked:
+// a footer of 9 bytes makes it ask for 192 GiB, and no recover catches that.
 func checkParquet(ctx context.Context, in io.ReaderAt, size, stored int64) (*format.FileMetaData, error) {
 	var trailer [8]byte
 	_, err := in.ReadAt(trailer[:], size-8)

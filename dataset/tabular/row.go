@@ -170,6 +170,8 @@ func (r *Row) ID(c *Column, maxBytes int) string {
 		r.Fail(c, "is longer than %d bytes", maxBytes)
 	case strings.ContainsFunc(id, unicode.IsControl):
 		r.Fail(c, "contains a control character")
+	case strings.ContainsRune(id, utf8.RuneError) && r.hasInvalidEscape(c):
+		r.Fail(c, `has an escape such as \udce9 that is not a character`)
 	case slices.Contains(formulaErrors, id):
 		r.Fail(c, "is a spreadsheet error")
 	case r.isComposite(c):

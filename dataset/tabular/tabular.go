@@ -36,8 +36,10 @@ type Options struct {
 	Catalog bool
 	// Null replaces the default spellings of a missing value.
 	Null []string
-	// Delimiter separates cells.
+	// Delimiter separates cells. It may be [Spaces].
 	Delimiter string
+	// Escape precedes a quote in a quoted cell: "quote", or also "backslash".
+	Escape string
 	// Encoding is a WHATWG label such as windows-1252.
 	Encoding string
 	// Decimal is "point" or "comma".

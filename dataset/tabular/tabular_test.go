@@ -62,7 +62,7 @@ func TestLayouts(t *testing.T) {
 		plain, zipped.String(), little, big, "\ufeff" + plain, "V\tx\tK\r007\t\t1\ré\t\t2",
 		"sep=;\r\nReport, May\r\n\r\nk;v\r\n1;=\"007\"\r\n;\r\nk;v\r\n2; \"é\" \r\n",
 		" k | v\n---+---\n 1 | 007\n 2 | é\n(2 rows)\n", "k,v\n1,007,\n2,é,\n",
-		"k,v\n\"a,\n\"\"b\",007\n5\" nail,é\n", "k,v\n\"say \\\"a\\\"\",007\n2,é\n",
+		"k,v\n\"a,\n\"\"b\",007\n5\" nail,é\n",
 		"+---+\n| k | v |\n| 1 | 007 |\n| 2 | é |\n+---+\n2 rows in set (0.00 sec)", plain + "\n2 rows selected.",
 		"```csv\n" + plain + "```", "```jsonl\n" + `{"k":1,"v":"007"}` + "\n" + `{"k":2,"v":"é"}` + "\n```",
 		plain + "(2 rows affected)\n\nCompletion time: 2023-05-17T14:30:00",
@@ -83,9 +83,29 @@ func TestLayouts(t *testing.T) {
 	check(t, little[2:], Options{Encoding: "utf-16le"}, asID, "007|é")
 	check(t, "k,v\n1,\x81\x7f", Options{Encoding: "shift_jis"}, asID, "!invalid bytes")
 	check(t, little+"3\x00,\x00\x3d\xd8", Options{}, asID, "!invalid bytes")
+	check(t, `{"k":1,"v":"\ufffd"}`+"\n"+`{"k":1,"v":"\udce9"}`, Options{}, asID, "!line 2")
 	check(t, "k;H\xe4ndler\n1;a", Options{Map: map[string]string{"v": "Händler"}}, asID, "!--encoding")
 	check(t, "1;\xe9", Options{Encoding: "latin1", Columns: []string{"k", "v"}}, asID, "é")
 	check(t, `{"k":1,"a":{"b":9007199254740993}}`, Options{Map: map[string]string{"v": "a.b"}}, asID, "9007199254740993")
+}
+
+func TestBackslashQuotes(t *testing.T) {
+	const file = "k,v\n" + `1,"say \"a\""` + "\n" + `2,"5\", \"b"` + "\n" + `3,"C:\\"` + "\n" + `4,"c""d"`
+	check(t, file, Options{}, (*Row).Text, "!pass --escape backslash")
+	check(t, file, Options{Escape: "backslash"}, (*Row).Text, `say "a"|5", "b|C:\\|c"d`)
+	check(t, "k,v\n"+`1,"C:\"`, Options{}, (*Row).Text, `C:\`)
+}
+
+func TestAlignedColumns(t *testing.T) {
+	const rows = "  1   007 \r\n\r\n 22  \"a  b\"\r\n"
+	columns := []string{"k", "v"}
+	check(t, "  k   v\r\n"+rows, Options{}, asID, "!pass --delimiter spaces")
+	check(t, rows+"3 c", Options{Columns: columns}, asID, "!pass --delimiter spaces")
+	check(t, "  k   v\r\n"+rows, Options{Delimiter: Spaces}, asID, "007|a  b")
+	check(t, rows, Options{Delimiter: Spaces, Columns: columns}, asID, "007|a  b")
+	check(t, "k v\n1 a b", Options{Delimiter: Spaces}, asID, "!line 2: the header has 2 columns")
+	named := Options{Map: map[string]string{"v": "Full name"}, Set: map[string]string{"k": "1"}}
+	check(t, "Full name\nAda King", named, asID, "Ada King")
 }
 
 func TestLineBreaksInCells(t *testing.T) {

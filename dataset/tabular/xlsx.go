@@ -29,8 +29,9 @@ var (
 	escapedChar = lazyregexp.MustCompile(`_x[0-9A-Fa-f]{4}_`)
 )
 
-// workbook reads the cell values of an xlsx file (ECMA-376) as a stream. A general library would add megabytes to the
-// binary, and returns either rounded text or numbers without their type.
+// workbook reads the cell values of an xlsx file (ECMA-376) as a stream. excelize streams either rounded text or
+// values without their type and format, so that a date is a number. Asking it for a cell's format loads the whole
+// sheet, at about 600 bytes per cell.
 type workbook struct {
 	table *Table
 	files map[string]source // by partKey

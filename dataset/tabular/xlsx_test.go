@@ -116,6 +116,27 @@ func TestSpellingsOfPartNames(t *testing.T) {
 	}
 }
 
+func TestSheetOfNotesIsSkipped(t *testing.T) {
+	notes, glossary := textRow("Made by finance")+textRow("In euros"), textRow("Column", "Meaning")+textRow("v", "Value")
+	data, wider := textRow("k", "v")+textRow("1", "a"), textRow("k", "v", "w")+textRow("1", "a", "b")
+	optional := []Field{{Name: "k", Optional: true}, {Name: "v", Optional: true}, {Name: "w", Optional: true}}
+	for _, c := range []struct {
+		fields []Field
+		sheets []string
+		want   string
+	}{
+		{optional, []string{notes, glossary, data, notes}, "S3"},
+		{optional, []string{data, notes, wider}, "--sheet: S1, S3"},
+		{nil, []string{notes, data, notes}, "S2"},
+		{nil, []string{notes, data, wider}, "--sheet: S2, S3"},
+	} {
+		table, err := Open(t.Context(), strings.NewReader(workbookOf("", c.sheets...)), c.fields, Options{})
+		if err == nil && table.Part != c.want || err != nil && !strings.HasSuffix(err.Error(), " with "+c.want) {
+			t.Errorf("got %+v, %v; want %s", table, err, c.want)
+		}
+	}
+}
+
 func TestSheetChoice(t *testing.T) {
 	a, b := textRow("k", "v")+textRow("1", "a"), textRow("v", "k")+textRow("b", "1")
 	check(t, workbookOf("", "", textRow("Notes"), a, " "+b), Options{}, asID, "a")
