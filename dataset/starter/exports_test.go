@@ -52,6 +52,12 @@ func TestTotalRowDoesNotChangeTheApp(t *testing.T) {
 	}
 }
 
+func TestRowWithAStrayCommaIsNotTheHeader(t *testing.T) {
+	const file = "user,shop,amount\nann,Kiln,2.5\nbob,Kiln, Inc,3.5\nann,Mill,4.5\n"
+	_, err := New(Choices{}).Read(t.Context(), strings.NewReader(file), dataset.Options{})
+	wantText(t, fmt.Sprint(err), "line 3: the header has 3 columns and this row has 4")
+}
+
 func TestWordForAMissingKeyIsAssumed(t *testing.T) {
 	user, size, land := cycle("ann", "bob", "NA"), cycle("2", "NaN", "3", "4"), cycle("None", "NULL", "Chad")
 	file := rows("user,size,land", 24, func(i int) string { return user(i) + "," + size(i) + "," + land(i) })
@@ -67,7 +73,8 @@ func TestWordForAMissingKeyIsAssumed(t *testing.T) {
 func TestFilesWithoutOneReadingAreRefused(t *testing.T) {
 	for file, want := range map[string]string{
 		"ann,17,4.5,1700000000\nbob,18,3.0,1700000001\n": "seems to have no header",
-		"card,shop\n4.11111E+15,a\n4.11112E+15,a\n":      `"card" holds ids that a spreadsheet has rounded`,
+		"a\nb\nc\n": "pass --entity",
+		"card,shop\n4.11111E+15,a\n4.11112E+15,a\n": `"card" holds ids that a spreadsheet has rounded`,
 	} {
 		_, err := New(Choices{}).Read(t.Context(), strings.NewReader(file), dataset.Options{})
 		wantText(t, fmt.Sprint(err), want)

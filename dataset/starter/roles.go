@@ -2,11 +2,10 @@ package starter
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/granary-dev/granary/dataset/tabular"
 	"github.com/granary-dev/granary/grains/app/spec"
@@ -100,14 +99,9 @@ func (d *Draft) columnOf(t *tabular.Table, c *tabular.Column) *column {
 
 // checkHeader refuses a file whose first row is data, because roles are found by name.
 func checkHeader(t *tabular.Table) error {
-	values := 0
-	for i, name := range t.Header {
-		if name != "" && strings.Trim(name, "0123456789 .,:/+-TZ") == "" && strings.ContainsAny(name, "0123456789") &&
-			name != strconv.Itoa(i) { // as pandas numbers columns
-			values++
-		}
-	}
-	if values < 2 || 4*values < len(t.Header) || t.IsJSON() {
+	values := tabular.CountValues(t.Header)
+	numbered := slices.Equal(t.Header[:min(3, len(t.Header))], []string{"0", "1", "2"}) // by pandas
+	if values < 2 || 4*values < len(t.Header) || numbered || t.IsJSON() {
 		return nil
 	}
 	return fmt.Errorf("the file seems to have no header, because it starts with %s; name its columns with --columns",
@@ -146,7 +140,9 @@ func (d *Draft) assignRoles(t *tabular.Table) error {
 	if err := d.checkCardKey(); err != nil {
 		return err
 	}
-	if len(d.entities) == 0 {
+	if len(d.entities) == 0 && cmp.Or(d.time, d.amount, d.label) == nil {
+		return errors.New("no column looks like a key, a time or an amount; pass --entity COLUMN")
+	} else if len(d.entities) == 0 {
 		d.keyless = newColumn(&tabular.Column{})
 		d.entities = []*entity{{column: d.keyless}}
 		d.warn("no column looks like a key, such as a user or a card, so all events share one; --entity names a column")
@@ -262,7 +258,7 @@ func amountRank(c *column) float64 {
 		return 3
 	case c.namesAmount():
 		return 2
-	case c.typ == typeDouble && c.span().low >= 0 && !c.namesTime():
+	case c.typ == typeDouble && c.span().low >= 0 && !c.namesTime() && !c.hasWord([]string{"balance", "saldo"}):
 		return 1
 	}
 	return 0

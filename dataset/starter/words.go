@@ -46,7 +46,7 @@ var (
 	// periodWords name a part of a time.
 	periodWords = strings.Fields("year yr quarter qtr month week weekday day dow hour date time period")
 	// sumWords name the amount of a whole event, unless unitWords make it that of one piece, or a count.
-	sumWords    = strings.Fields("amount amt cents total sales revenue")
+	sumWords    = strings.Fields("amount amt cents total sales revenue betrag bedrag montant importe importo")
 	unitWords   = strings.Fields("unit units each per qty quantity count items")
 	amountWords = slices.Concat(sumWords, strings.Fields("price gross"))
 	// quantityWords name a measurement or its unit.

@@ -93,6 +93,16 @@ func Words(name string) []string {
 	return strings.FieldsFunc(spaced.String(), func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) })
 }
 
+// CountValues returns the number of cells that look like numbers, dates or times rather than names.
+func CountValues(cells []string) (n int) {
+	for _, cell := range cells {
+		if strings.ContainsAny(cell, "0123456789") && strings.Trim(cell, "0123456789 .,:/+-TZ") == "" {
+			n++
+		}
+	}
+	return n
+}
+
 // configure applies Map and Set to a copy of the fields.
 func configure(fields []Field, o Options) ([]Field, error) {
 	fields = slices.Clone(fields)

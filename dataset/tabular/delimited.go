@@ -175,7 +175,8 @@ func (t *Table) scoreHeader(cells []string) []int {
 	if complete && matched > 1 || t.detectFeed(names) != nil {
 		return completeHeader
 	}
-	return []int{matched, width}
+	// A row with a stray delimiter is wider than the header, but has numbers and dates.
+	return []int{matched, max(0, width-1-2*CountValues(cells)), width}
 }
 
 func trimEmpty(cells []string) []string {

@@ -4,6 +4,7 @@ import (
 	"math"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/granary-dev/granary/internal/lazyregexp"
 )
@@ -17,6 +18,14 @@ var (
 	// serialAndClock matches a joined date and time of day, as in "45355 0.25".
 	serialAndClock = lazyregexp.MustCompile(`^(\d{5}) 0([.,]\d+)?$`)
 )
+
+// serialEpoch returns day 0 of a workbook's date system.
+func serialEpoch(from1904 bool) time.Time {
+	if from1904 {
+		return time.Date(1904, time.January, 1, 0, 0, 0, 0, time.UTC)
+	}
+	return time.Date(1899, time.December, 30, 0, 0, 0, 0, time.UTC)
+}
 
 // hasSerialDates reports whether the numbers of a column are a spreadsheet's days since 1900. A counter of seconds or
 // steps has such values too, so they must keep to the range of dates, and have a date's name or times of day.

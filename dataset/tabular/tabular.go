@@ -102,6 +102,8 @@ type Table struct {
 	usable []string
 	names  nameIndex // of usable
 	zones  map[string]*time.Location
+	// from1904 is set for a workbook that counts its days from that year.
+	from1904 bool
 	// totalRows is nil until a row may be a total.
 	totalRows map[int]total
 }

@@ -27,7 +27,6 @@ var (
 		"s": time.Second, "ms": time.Millisecond, "us": time.Microsecond, "ns": 1,
 		"days": 24 * time.Hour, "excel": 24 * time.Hour,
 	}
-	serialEpoch = time.Date(1899, time.December, 30, 0, 0, 0, 0, time.UTC)
 	// Unix times from 1973 on can be told apart by their length.
 	unitByDigits = map[int]string{9: "s", 10: "s", 12: "ms", 13: "ms", 15: "us", 16: "us", 18: "ns", 19: "ns"}
 )
@@ -53,7 +52,7 @@ func (r *Row) parseTime(c *Column) time.Time {
 	}
 	date, clock, zone := splitTime(text)
 	if len(date) == len("45355") && isDigits(date) && r.table.hasSerialDates(c) {
-		date = serialEpoch.AddDate(0, 0, atoi(date)).Format(time.DateOnly)
+		date = serialEpoch(r.table.from1904).AddDate(0, 0, atoi(date)).Format(time.DateOnly)
 	}
 	return r.inZone(c, r.date(c, date).Add(clock), zone)
 }
@@ -139,7 +138,7 @@ func (r *Row) numericTime(c *Column, text string) time.Time {
 		r.Fail(c, "is out of range; check --time-unit")
 	}
 	if unit == "excel" {
-		return r.inZone(c, serialEpoch.Add(time.Duration(nanos.Int64())).Round(time.Second), "")
+		return r.inZone(c, serialEpoch(r.table.from1904).Add(time.Duration(nanos.Int64())).Round(time.Second), "")
 	}
 	return time.Unix(0, nanos.Int64())
 }

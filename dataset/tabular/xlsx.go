@@ -261,6 +261,7 @@ func (b *workbook) rows(name string, r *Row, yield func() bool) error {
 }
 
 func (t Table) openSheet(b *workbook, name string) (*Table, error) {
+	t.from1904 = b.from1904
 	head := &Row{Cells: make([]string, maxColumns), typed: make([]bool, maxColumns)}
 	var best []int
 	rows := 0

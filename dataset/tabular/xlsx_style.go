@@ -105,11 +105,7 @@ func (s cellStyle) isDuration(days float64) bool {
 
 // formatSerial returns a date, a time of day, or both.
 func formatSerial(days float64, from1904 bool) string {
-	epoch := time.Date(1899, time.December, 30, 0, 0, 0, 0, time.UTC)
-	if from1904 {
-		epoch = time.Date(1904, time.January, 1, 0, 0, 0, 0, time.UTC)
-	}
-	at := time.UnixMilli(epoch.UnixMilli() + int64(math.Round(days*24*3600*1000))).UTC()
+	at := time.UnixMilli(serialEpoch(from1904).UnixMilli() + int64(math.Round(days*24*3600*1000))).UTC()
 	switch {
 	case days < 1:
 		return at.Format("15:04:05.999")

@@ -57,6 +57,7 @@ func TestWorkbookCells(t *testing.T) {
 		check(t, workbookOf("", cellSheet(cell)), Options{}, withLine, want)
 	}
 	check(t, workbookOf(`date1904="1"`, cellSheet(`s="1"><v>43601</v>`)), Options{}, asTime, "2023-05-17 00:00:00")
+	check(t, workbookOf(`date1904="1"`, cellSheet(`><v>43601.375</v>`)), Options{}, asTime, "2023-05-17 09:00:00")
 	check(t, workbookOf("", cellSheet(`><v>4111111111111110</v>`)), Options{}, func(r *Row, c *Column) string {
 		return r.ID(c, 32)
 	}, "!rounded")
