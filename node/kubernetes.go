@@ -28,7 +28,7 @@ func (o *ProcessOptions) openStatefulSet() (*statefulset.Client, error) {
 func (n *Node) follow(set *statefulset.Client) *statefulset.Follower {
 	network := n.cluster.net
 	f := &statefulset.Follower{Set: set, Cluster: n.admin, Left: network.Left.Load, Logger: n.opts.Logger,
-		Staying: func(node uint64) bool { return network.Linked(node) && !network.Stopping()[node] }}
+		Peers: network, Announce: network.Members.SetTerminating}
 	n.tasks.Go(f.Run)
 	return f
 }

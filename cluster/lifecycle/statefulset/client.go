@@ -20,13 +20,16 @@ import (
 
 const (
 	requestTimeout = 5 * time.Second
-	maxResponse    = 1 << 20
+	maxResponse    = 4 << 20
 )
 
-// errGone means that the StatefulSet or the permission to read it does not exist, as after helm uninstall.
-var errGone = errors.New("the StatefulSet was deleted, or the service account may not get its scale")
+// spec is the part of a StatefulSet that determines its pods. The subresource scale lacks the first ordinal.
+type spec struct {
+	Replicas int
+	Ordinals struct{ Start int }
+}
 
-// Client reads the size of the StatefulSet that a pod belongs to.
+// Client reads the StatefulSet that a pod belongs to.
 type Client struct {
 	dir, url  string
 	pod, name string
@@ -47,9 +50,9 @@ func NewClient(dir, pod string, getenv func(string) string) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	scale := url.URL{Scheme: "https", Host: net.JoinHostPort(host, port),
-		Path: "/apis/apps/v1/namespaces/" + namespace + "/statefulsets/" + name + "/scale"}
-	return &Client{dir: dir, url: scale.String(), pod: pod, name: name}, nil
+	set := url.URL{Scheme: "https", Host: net.JoinHostPort(host, port),
+		Path: "/apis/apps/v1/namespaces/" + namespace + "/statefulsets/" + name}
+	return &Client{dir: dir, url: set.String(), pod: pod, name: name}, nil
 }
 
 func splitPodName(pod string) (set string, ordinal int, ok bool) {
@@ -63,21 +66,21 @@ func readText(dir, name string) (string, error) {
 	return strings.TrimSpace(string(text)), err
 }
 
-// surplus reports whether a node is a pod of this StatefulSet that a set of the given size does not have.
-func (c *Client) surplus(node string, size int) bool {
+// surplus reports whether a node is a pod of this StatefulSet that the spec excludes.
+func (c *Client) surplus(node string, s *spec) bool {
 	set, ordinal, ok := splitPodName(node)
-	return ok && set == c.name && ordinal >= size
+	return ok && set == c.name && (ordinal < s.Ordinals.Start || ordinal >= s.Ordinals.Start+s.Replicas)
 }
 
-// size returns the desired number of pods. It reads the credentials each time, because the kubelet replaces them.
-func (c *Client) size(ctx context.Context) (int, error) {
+// get returns the current spec. It reads the credentials each time, because the kubelet replaces them.
+func (c *Client) get(ctx context.Context) (*spec, error) {
 	token, err := readText(c.dir, "token")
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	ca, err := readText(c.dir, "ca.crt")
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM([]byte(ca))
@@ -86,32 +89,24 @@ func (c *Client) size(ctx context.Context) (int, error) {
 
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, c.url, nil)
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	request.Header.Set("Authorization", "Bearer "+token)
 	response, err := client.Do(request)
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	defer response.Body.Close()
-	return c.decodeSize(response)
-}
-
-func (c *Client) decodeSize(response *http.Response) (int, error) {
-	switch response.StatusCode {
-	case http.StatusOK:
-	case http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound:
-		return 0, fmt.Errorf("GET %s: %s: %w", c.url, response.Status, errGone)
-	default:
-		return 0, fmt.Errorf("GET %s: %s", c.url, response.Status)
+	if response.StatusCode != http.StatusOK {
+		return nil, fmt.Errorf("GET %s: %s", c.url, response.Status)
 	}
-	var scale struct {
+	var set struct {
 		Kind string
-		Spec struct{ Replicas int } // omitted if 0
+		Spec spec
 	}
-	err := json.NewDecoder(io.LimitReader(response.Body, maxResponse)).Decode(&scale)
-	if err != nil || scale.Kind != "Scale" {
-		return 0, fmt.Errorf("GET %s: the response is not a Scale object", c.url)
+	err = json.NewDecoder(io.LimitReader(response.Body, maxResponse)).Decode(&set)
+	if err != nil || set.Kind != "StatefulSet" {
+		return nil, fmt.Errorf("GET %s: the response is not a StatefulSet", c.url)
 	}
-	return scale.Spec.Replicas, nil
+	return &set.Spec, nil
 }

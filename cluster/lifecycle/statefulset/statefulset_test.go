@@ -16,13 +16,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/granary-dev/granary/cluster/network/membership"
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/cluster/telemetry/overview"
 	"github.com/granary-dev/granary/test/testkit"
 )
 
 func TestMain(m *testing.M) {
-	stopInterval, watchInterval, sizeTimeout = time.Millisecond, time.Millisecond, 50*time.Millisecond
+	stopInterval, watchInterval = time.Millisecond, time.Millisecond
+	readTimeout, returnTimeout = 50*time.Millisecond, 50*time.Millisecond
 	os.Exit(m.Run())
 }
 
@@ -33,7 +35,9 @@ type world struct {
 
 	mu                  sync.Mutex
 	size, status, reads int
+	first               int // ordinal
 	nodes               []overview.Node
+	terminating         [5]bool
 	self                int
 	refusal             error
 	left                bool
@@ -60,20 +64,36 @@ func newWorld(t *testing.T, self, size int) *world {
 		t.Fatal(err)
 	}
 	w.Follower = &Follower{Set: set, Cluster: w, Logger: slog.New(slog.DiscardHandler),
-		Staying: func(uint64) bool { return true }, Left: func() bool { return w.is(func() bool { return w.left }) }}
+		Peers: w, Announce: func() { w.change(func() { w.terminating[self] = true }) },
+		Left: func() bool { return w.is(func() bool { return w.left }) }}
 	return w
 }
 
 func (w *world) ServeHTTP(out http.ResponseWriter, r *http.Request) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if r.URL.Path != "/apis/apps/v1/namespaces/prod/statefulsets/my-db/scale" ||
+	if r.URL.Path != "/apis/apps/v1/namespaces/prod/statefulsets/my-db" ||
 		r.Header.Get("Authorization") != "Bearer secret" {
 		w.t.Errorf("unexpected request: %v", r)
 	}
 	w.reads++
 	out.WriteHeader(w.status)
-	fmt.Fprintf(out, `{"kind":"Scale","spec":{"replicas":%d}}`, w.size)
+	fmt.Fprintf(out, `{"kind":"StatefulSet","spec":{"replicas":%d,"ordinals":{"start":%d}}}`, w.size, w.first)
+}
+
+func (w *world) Linked(uint64) bool { return true }
+
+func (w *world) Seen() (members []membership.Member) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for i, n := range w.nodes {
+		m := membership.Member{Node: n.ID, Self: i == w.self, Status: membership.Alive, Terminating: w.terminating[i]}
+		if n.Status == overview.Down {
+			m.Status = membership.Dead
+		}
+		members = append(members, m)
+	}
+	return members
 }
 
 func (w *world) View() *overview.View {
@@ -183,7 +203,7 @@ func TestRemovedPodDrains(t *testing.T) {
 	w.wantDraining(3)
 
 	w.change(func() { w.status = http.StatusServiceUnavailable })
-	time.Sleep(sizeTimeout)
+	time.Sleep(readTimeout)
 	w.continues()
 	w.change(func() { w.left = true })
 	w.returns(done)
@@ -200,11 +220,13 @@ func TestScaleOutOvertakesDrain(t *testing.T) {
 }
 
 func TestRestartWaitsForQuorum(t *testing.T) {
+	all := [5]bool{true, true, true, true, true}
 	for name, release := range map[string]func(*world){
-		"the dead pod returns": func(w *world) { w.nodes[0].Status = overview.Up },
-		"the quorum is lost":   func(w *world) { w.nodes[1].Status = overview.Down },
-		"scaled to zero":       func(w *world) { w.size = 0 },
-		"uninstalled":          func(w *world) { w.status = http.StatusForbidden },
+		"the dead pod returns":     func(w *world) { w.nodes[0].Status = overview.Up },
+		"the quorum is lost":       func(w *world) { w.nodes[1].Status = overview.Down },
+		"scaled to zero":           func(w *world) { w.size = 0 },
+		"uninstalled":              func(w *world) { w.status, w.terminating = http.StatusForbidden, all },
+		"the namespace is deleted": func(w *world) { w.terminating = all },
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, 2, 5)
@@ -216,6 +238,59 @@ func TestRestartWaitsForQuorum(t *testing.T) {
 			w.wantDraining()
 		})
 	}
+}
+
+func TestNeededPodWaitsDespiteAPIErrors(t *testing.T) {
+	for _, status := range []int{
+		http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound, http.StatusServiceUnavailable,
+	} {
+		for _, first := range []int{http.StatusOK, status} {
+			t.Run(fmt.Sprint(first, " then ", status), func(t *testing.T) {
+				w := newWorld(t, 2, 5)
+				w.status, w.nodes[0].Status = first, overview.Down
+				w.terminating[3], w.terminating[4] = true, true // only my-db-1 keeps running
+				done := w.start(w.PrepareStop)
+				w.continues()
+				w.change(func() { w.status = status })
+				time.Sleep(max(readTimeout, returnTimeout))
+				w.continues()
+				w.change(func() { w.nodes[0].Status = overview.Up })
+				w.returns(done)
+			})
+		}
+	}
+}
+
+func TestTerminatingPodsStopInOrder(t *testing.T) {
+	w := newWorld(t, 1, 5)
+	w.terminating[0], w.terminating[2] = true, true
+	done := w.start(w.PrepareStop)
+	w.continues()
+	if !w.is(func() bool { return w.terminating[1] }) {
+		t.Error("the node has not announced that it is terminating")
+	}
+	w.change(func() { w.terminating[0] = false }) // it has restarted
+	w.returns(done)
+}
+
+func TestOrdinalsStartAboveZero(t *testing.T) {
+	w := newWorld(t, 4, 3)
+	w.first = 2
+	w.returns(w.start(w.PrepareStop))
+	w.wantDraining()
+
+	w = newWorld(t, 1, 3)
+	w.first = 2
+	w.start(w.PrepareStop)
+	w.continues()
+	w.wantDraining(1)
+
+	w = newWorld(t, 2, 3)
+	w.first = 2
+	w.nodes[0].Status, w.nodes[4].Status = overview.Down, overview.Down
+	w.start(w.Run)
+	w.continues()
+	w.wantDraining(0)
 }
 
 func TestRunDrainsRemovedPodsThatAreDown(t *testing.T) {

@@ -197,6 +197,14 @@ func (m *Membership) SetLeaving() {
 	signal(m.tell)
 }
 
+// SetTerminating announces that this node was told to stop, and waits until the cluster can spare it.
+func (m *Membership) SetTerminating() {
+	m.mu.Lock()
+	m.self.terminating = true
+	m.mu.Unlock()
+	signal(m.tell)
+}
+
 // Close says to the others that this node goes, waits for that to be sent (two seconds at most), gives the port
 // back and ends what was started. Of memberlist's own goroutines one may live on for up to four seconds, if a probe was
 // under way that nobody answered; it touches nothing. Later calls of Close or Kill do nothing.

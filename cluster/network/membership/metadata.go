@@ -28,6 +28,8 @@ type metadata struct {
 	goarch  string
 	leaving bool
 	joins   bool
+
+	terminating bool
 }
 
 // maxMetadata is memberlist's limit, in bytes.
@@ -41,7 +43,7 @@ func (m metadata) encode() []byte {
 	b, err := proto.MarshalOptions{Deterministic: true}.Marshal(&gossipv1.Metadata{
 		Store: store, Epoch: m.epoch, Node: m.node, Cluster: m.cluster,
 		PeerAddress: m.peer, ApiAddress: m.api, Zone: m.zone, Version: m.version, Goarch: m.goarch,
-		Leaving: m.leaving, Joins: m.joins,
+		Leaving: m.leaving, Joins: m.joins, Terminating: m.terminating,
 	})
 	if err != nil {
 		panic(err) // only a string that is not UTF-8, which the options were checked for
@@ -52,7 +54,8 @@ func (m metadata) encode() []byte {
 // fits says whether the metadata will fit whatever id and cluster the node comes to have.
 func (m metadata) fits() error {
 	most := m
-	most.node, most.cluster, most.leaving, most.joins = math.MaxUint32, math.MaxUint64, true, true
+	most.node, most.cluster = math.MaxUint32, math.MaxUint64
+	most.leaving, most.joins, most.terminating = true, true, true
 	if n := len(most.encode()); n > maxMetadata {
 		return fmt.Errorf("node metadata is %d bytes, over the limit of %d: shorten the peer address (%d), "+
 			"the API address (%d), the zone (%d) or the version (%d)",
@@ -82,7 +85,7 @@ func decode(b []byte) (metadata, error) {
 	return metadata{
 		store: hex.EncodeToString(p.Store), epoch: p.Epoch, node: p.Node, cluster: p.Cluster,
 		peer: p.PeerAddress, api: p.ApiAddress, zone: p.Zone, version: p.Version, goarch: p.Goarch,
-		leaving: p.Leaving, joins: p.Joins,
+		leaving: p.Leaving, joins: p.Joins, terminating: p.Terminating,
 	}, nil
 }
 

@@ -176,7 +176,7 @@ func TestCheck(t *testing.T) {
 			[]string{`seed "a.example": expected HOST:PORT`, `seed ":1" has no host`, `seed "a:0": port "0"`}},
 		{func(o *Options) { o.Zone = "\xff" }, []string{"is not UTF-8"}},
 		{func(o *Options) { o.Zone = strings.Repeat("z", 450) },
-			[]string{"is 532 bytes, over the limit of 512", "the peer address (11)", "the zone (450)"}},
+			[]string{"is 534 bytes, over the limit of 512", "the peer address (11)", "the zone (450)"}},
 	} {
 		o := options()
 		test.change(&o)

@@ -54,6 +54,7 @@ type Member struct {
 	Version     string // of Granary
 	GOARCH      string // its processor
 	Leaving     bool   // it is about to go on purpose
+	Terminating bool   // it was told to stop, and serves as usual until it is Leaving
 	Joins       bool   // it was started to join a cluster only, and counts while it belongs to none
 
 	Status Status    // how it seems
@@ -106,7 +107,7 @@ func (v *view) alive(now time.Time, name, at string, meta metadata, joined bool)
 	l.Store, l.Epoch, l.Node, l.Cluster = meta.store, meta.epoch, meta.node, meta.cluster
 	l.PeerAddress, l.APIAddress = meta.peer, meta.api
 	l.Zone, l.Version, l.GOARCH = meta.zone, meta.version, meta.goarch
-	l.Leaving, l.Joins = meta.leaving, meta.joins
+	l.Leaving, l.Joins, l.Terminating = meta.leaving, meta.joins, meta.terminating
 	if joined {
 		l.listed, l.heard = true, now
 		l.become(Alive, now)

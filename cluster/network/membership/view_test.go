@@ -329,7 +329,7 @@ func TestMetadataRandom(t *testing.T) {
 			store: fmt.Sprintf("%016x%016x", rapid.Uint64().Draw(t, "a"), rapid.Uint64().Draw(t, "b")), epoch: rapid.Uint64Min(1).Draw(t, "epoch"),
 			node: uint64(rapid.Uint32().Draw(t, "node")), cluster: rapid.Uint64().Draw(t, "cluster"),
 			peer: text.Draw(t, "peer"), api: text.Draw(t, "api"), zone: text.Draw(t, "zone"), version: text.Draw(t, "version"), goarch: text.Draw(t, "goarch"),
-			leaving: rapid.Bool().Draw(t, "leaving"),
+			leaving: rapid.Bool().Draw(t, "leaving"), terminating: rapid.Bool().Draw(t, "terminating"),
 		}
 		b := want.encode()
 		got, err := decode(b)

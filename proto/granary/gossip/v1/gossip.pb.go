@@ -49,7 +49,9 @@ type Metadata struct {
 	// leaving says that the node is about to go on purpose.
 	Leaving bool `protobuf:"varint,11,opt,name=leaving,proto3" json:"leaving,omitempty"`
 	// joins says that the node belongs to no cluster, was started to join one, and has no vote on who forms one.
-	Joins         bool `protobuf:"varint,12,opt,name=joins,proto3" json:"joins,omitempty"`
+	Joins bool `protobuf:"varint,12,opt,name=joins,proto3" json:"joins,omitempty"`
+	// terminating says that Kubernetes has told the node to stop. It serves as usual until it sets leaving.
+	Terminating   bool `protobuf:"varint,13,opt,name=terminating,proto3" json:"terminating,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -168,6 +170,13 @@ func (x *Metadata) GetJoins() bool {
 	return false
 }
 
+func (x *Metadata) GetTerminating() bool {
+	if x != nil {
+		return x.Terminating
+	}
+	return false
+}
+
 // Load says how busy a node is. It is told seldom and rounded: good for balancing, not for measuring.
 type Load struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -236,7 +245,7 @@ var File_granary_gossip_v1_gossip_proto protoreflect.FileDescriptor
 
 const file_granary_gossip_v1_gossip_proto_rawDesc = "" +
 	"\n" +
-	"\x1egranary/gossip/v1/gossip.proto\x12\x11granary.gossip.v1\"\xcb\x02\n" +
+	"\x1egranary/gossip/v1/gossip.proto\x12\x11granary.gossip.v1\"\xed\x02\n" +
 	"\bMetadata\x12\x14\n" +
 	"\x05store\x18\x01 \x01(\fR\x05store\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x12\n" +
@@ -251,7 +260,8 @@ const file_granary_gossip_v1_gossip_proto_rawDesc = "" +
 	"\x04load\x18\n" +
 	" \x01(\v2\x17.granary.gossip.v1.LoadR\x04load\x12\x18\n" +
 	"\aleaving\x18\v \x01(\bR\aleaving\x12\x14\n" +
-	"\x05joins\x18\f \x01(\bR\x05joins\"c\n" +
+	"\x05joins\x18\f \x01(\bR\x05joins\x12 \n" +
+	"\vterminating\x18\r \x01(\bR\vterminating\"c\n" +
 	"\x04Load\x12*\n" +
 	"\x11events_per_second\x18\x01 \x01(\rR\x0feventsPerSecond\x12\x1d\n" +
 	"\n" +

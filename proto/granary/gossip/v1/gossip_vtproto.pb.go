@@ -44,6 +44,12 @@ func (m *Metadata) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Terminating {
+		i--
+		dAtA[i] = 1
+		i--
+		dAtA[i] = 0x68
+	}
 	if m.Joins {
 		i--
 		dAtA[i] = 1
@@ -219,6 +225,9 @@ func (m *Metadata) SizeVT() (n int) {
 	if m.Joins {
 		n += 2
 	}
+	if m.Terminating {
+		n += 2
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -329,6 +338,14 @@ func (m *Metadata) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			v = int(varint)
 			m.Joins = bool(v != 0)
+		case 13:
+			var v int
+			var varint uint64
+			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Terminating"); err != nil {
+				return err
+			}
+			v = int(varint)
+			m.Terminating = bool(v != 0)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
