@@ -8,8 +8,9 @@ COPY . .
 ARG TARGETARCH
 RUN CGO_ENABLED=0 GOARCH=$TARGETARCH go build -trimpath -buildvcs=true -ldflags=-w -o /granary ./cmd/granary
 
-# The Helm chart's scripts need a POSIX shell and sed.
+# The Helm chart's scripts need a POSIX shell, sed and curl.
 FROM alpine:3
+RUN apk add --no-cache curl
 RUN adduser -D -H -u 10001 granary && install -d -o granary -g granary /var/lib/granary /etc/granary/certs
 COPY --from=build /granary /usr/local/bin/granary
 COPY LICENSE /usr/share/licenses/granary/

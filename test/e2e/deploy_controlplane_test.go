@@ -58,12 +58,13 @@ func startControlPlane(s *shell) *controlPlane {
 		"--secure-port="+strings.TrimPrefix(c.address, "127.0.0.1:"), "--endpoint-reconciler-type=none",
 		"--tls-cert-file="+dir+"/node.crt", "--tls-private-key-file="+dir+"/node.key",
 		"--token-auth-file="+dir+"/tokens", "--authorization-mode=RBAC", "--service-cluster-ip-range=10.0.0.0/24",
+		"--kubelet-preferred-address-types=InternalIP",
 		"--service-account-issuer=https://"+c.address, "--service-account-key-file="+dir+"/tokens.key",
 		"--service-account-signing-key-file="+dir+"/tokens.key")
 	c.await("/readyz")
 	c.daemon("kube-controller-manager", "--kubeconfig="+c.kubeconfig, "--secure-port=0", "--leader-elect=false",
 		"--root-ca-file="+dir+"/ca.crt",
-		"--controllers=statefulset,job,serviceaccount,root-ca-cert-publisher,garbagecollector")
+		"--controllers=statefulset,job,serviceaccount,root-ca-cert-publisher,garbagecollector,pvc-protection,namespace")
 	c.kubectl("create namespace prod")
 	c.kubectl("label namespace prod pod-security.kubernetes.io/enforce=restricted")
 	c.await(coreAPI + "serviceaccounts/default")
@@ -142,9 +143,13 @@ func (c *controlPlane) await(path string) {
 // tool prepares kubectl or helm so that it knows no other cluster and keeps no state outside the test.
 func (c *controlPlane) tool(name, args string) *exec.Cmd {
 	needTool(c.t, name)
-	cmd := exec.CommandContext(c.t.Context(), name, append(strings.Fields(args), "--kubeconfig="+c.kubeconfig)...)
-	cmd.Dir, cmd.Env = c.dir, []string{"HOME=" + filepath.Join(c.dir, "home"), "PATH=" + os.Getenv("PATH")}
+	cmd := exec.CommandContext(c.t.Context(), name, strings.Fields(args)...)
+	cmd.Dir, cmd.Env = c.dir, c.toolEnv()
 	return cmd
+}
+
+func (c *controlPlane) toolEnv() []string {
+	return []string{"KUBECONFIG=" + c.kubeconfig, "HOME=" + filepath.Join(c.dir, "home"), "PATH=" + os.Getenv("PATH")}
 }
 
 func (c *controlPlane) kubectl(args string) string {

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -25,6 +26,8 @@ const (
 	// endpointLag is how long the service still sends connections to a pod after its SIGTERM.
 	endpointLag = time.Second
 	maxLog      = 8 << 10
+	// brokenImage has containers that do not start.
+	brokenImage = "granary:broken"
 )
 
 // kubelet runs the pods of a control plane as local processes, and stands in for the service NAME. It acts only
@@ -35,6 +38,7 @@ type kubelet struct {
 	pods map[string]*runningPod // by name
 	// broken names a pod whose containers do not start.
 	broken string
+	logs   sync.Map // *output by pod name
 
 	mu        sync.Mutex
 	endpoints [maxPods]time.Time // by ordinal, until when a pod gets connections
@@ -104,7 +108,23 @@ func newKubelet(t *testing.T) *kubelet {
 	must(t, err)
 	t.Cleanup(func() { listener.Close() })
 	go k.serve(listener)
+	k.serveLogs()
 	return k
+}
+
+// serveLogs registers the machine, from which the API server fetches the logs of pods.
+func (k *kubelet) serveLogs() {
+	mux := http.NewServeMux()
+	mux.HandleFunc("/containerLogs/prod/{pod}/", func(w http.ResponseWriter, r *http.Request) {
+		log, _ := k.logs.Load(r.PathValue("pod"))
+		fmt.Fprint(w, log)
+	})
+	server := httptest.NewTLSServer(mux)
+	k.t.Cleanup(server.Close)
+	const node = `{"metadata":{"name":"local"},"status":{"addresses":[{"type":"InternalIP","address":"127.0.0.1"}],
+		"daemonEndpoints":{"kubeletEndpoint":{"Port":%d}}}}`
+	_, err := k.api.call(http.MethodPost, "/api/v1/nodes", fmt.Sprintf(node, server.Listener.Addr().(*net.TCPAddr).Port))
+	must(k.t, err)
 }
 
 // until runs the pods until a condition holds.
@@ -152,7 +172,7 @@ func (k *kubelet) bind(name, uid string) {
 func (k *kubelet) runPod(p *runningPod) {
 	containers := append(p.list("spec.initContainers"), p.list("spec.containers")...)
 	switch {
-	case p.name == k.broken:
+	case p.name == k.broken || containers[0].text("image") == brokenImage:
 		if p.process != nil {
 			p.process.kill()
 		}
@@ -160,6 +180,8 @@ func (k *kubelet) runPod(p *runningPod) {
 		k.report(p, "Running", false)
 	case p.process != nil && !p.process.exited():
 		k.report(p, "Running", p.ordinal >= 0 && k.ready(p))
+	case p.process != nil && !p.process.ProcessState.Success() && p.ordinal < 0:
+		k.report(p, "Failed", false)
 	case p.process != nil && !p.process.ProcessState.Success():
 		k.t.Fatalf("a container of %s failed: %v", p.name, p.process.ProcessState)
 	case p.started < len(containers):
@@ -185,6 +207,7 @@ func (k *kubelet) startContainer(p *runningPod, container manifest) {
 	if p.ordinal >= 0 {
 		ip = k.ips[p.ordinal]
 	}
+	k.attach(p, container)
 	cmd := k.container(p.at("spec"), container, p.name, ip)
 	for _, m := range container.list("volumeMounts") {
 		for _, source := range p.named("spec.volumes", m.text("name")).list("projected.sources") {
@@ -194,6 +217,23 @@ func (k *kubelet) startContainer(p *runningPod, container manifest) {
 		}
 	}
 	p.process = startProcess(k.t, p.name, cmd)
+	k.logs.Store(p.name, p.process.log)
+}
+
+// attach links the mounts of claims to directories that last as long as the claims.
+func (k *kubelet) attach(p *runningPod, container manifest) {
+	for _, m := range container.list("volumeMounts") {
+		claim, ok := p.named("spec.volumes", m.text("name")).at("persistentVolumeClaim.claimName").value.(string)
+		if !ok {
+			continue
+		}
+		volume := filepath.Join(k.dir, "volumes", k.api.get(coreAPI+"persistentvolumeclaims/"+claim).text("metadata.uid"))
+		mount := filepath.Join(k.dir, p.name, m.text("mountPath"))
+		must(k.t, os.MkdirAll(volume, 0o700))
+		must(k.t, os.MkdirAll(filepath.Dir(mount), 0o700))
+		must(k.t, os.RemoveAll(mount))
+		must(k.t, os.Symlink(volume, mount))
+	}
 }
 
 // project returns the files of a projected volume's source, unless that is a secret.
@@ -228,9 +268,15 @@ func (k *kubelet) report(p *runningPod, phase string, ready bool) {
 	} else {
 		k.route(p, 0)
 	}
-	const status = `{"status":{"phase":%q,"conditions":[{"type":"Ready","status":%q,"lastTransitionTime":%q}]}}`
+	containers := ""
+	if phase == "Failed" {
+		containers = fmt.Sprintf(`{"name":%q,"state":{"terminated":{"exitCode":%d}}}`,
+			p.list("spec.containers")[0].text("name"), p.process.ProcessState.ExitCode())
+	}
+	const status = `{"status":{"phase":%q,"containerStatuses":[%s],
+		"conditions":[{"type":"Ready","status":%q,"lastTransitionTime":%q}]}}`
 	_, err := k.api.call(http.MethodPatch, coreAPI+"pods/"+p.name+"/status",
-		fmt.Sprintf(status, phase, condition, time.Now().Format(time.RFC3339)))
+		fmt.Sprintf(status, phase, containers, condition, time.Now().Format(time.RFC3339)))
 	must(k.t, err)
 }
 
@@ -249,7 +295,7 @@ func (k *kubelet) terminate(p *runningPod) {
 		k.t.Errorf("%s outlasted its grace period", p.name)
 		p.process.kill()
 	case !running:
-		if p.process != nil && !p.process.ProcessState.Success() {
+		if p.ordinal >= 0 && p.process != nil && !p.process.ProcessState.Success() {
 			k.t.Errorf("%s did not stop cleanly: %v", p.name, p.process.ProcessState)
 		}
 		p.process = nil

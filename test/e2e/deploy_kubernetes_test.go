@@ -44,19 +44,23 @@ func TestDeployKubernetes(t *testing.T) {
 func (k *kubelet) upgradeFromPreviousChart() {
 	runTool(k.t, "git", "-C", "../..", "archive", "--output", k.dir+"/old.tar", previousRelease, "deploy/helm")
 	k.run("tar -xf old.tar")
-	for name, files := range chartSecrets {
-		k.api.kubectl("create secret generic " + name + " --from-file=certs/" + strings.Join(files, ",certs/"))
-	}
+	k.createSecrets()
 	k.finish(k.helm("install granary deploy/helm/granary --set config.shards=4,minReadySeconds=0"))
 	k.settle(1, 2, 3)
 	k.upgrade("--set config.max_connection_age=5s")
 	k.settle(1, 2, 3)
 }
 
+func (k *kubelet) createSecrets() {
+	for name, files := range chartSecrets {
+		k.api.kubectl("create secret generic " + name + " --from-file=certs/" + strings.Join(files, ",certs/"))
+	}
+}
+
 func (k *kubelet) checkPermissions() {
 	for request, want := range map[string]string{
 		"get statefulset/granary --subresource=scale": "yes", "update statefulset/granary --subresource=scale": "no",
-		"get statefulset/other --subresource=scale": "no", "get statefulset/granary": "no",
+		"get statefulset/granary": "yes", "patch statefulset/granary": "no", "get statefulset/other": "no",
 	} {
 		out, _ := k.api.tool("kubectl", "auth can-i --as=system:serviceaccount:prod:default "+request).Output()
 		if got := strings.TrimSpace(string(out)); got != want {
@@ -83,9 +87,7 @@ func (k *kubelet) scaleOutAndIn() {
 		})
 	})
 	k.upgrade("")
-	if got := k.api.get(statefulSetAPI).text("spec.replicas"); got != "6" {
-		k.t.Fatalf("helm upgrade changed the number of pods from 6 to %s", got)
-	}
+	k.wantSize(6)
 
 	leaving := []*process{k.pods["granary-3"].process, k.pods["granary-4"].process, k.pods["granary-5"].process}
 	k.scale(3)
@@ -181,17 +183,29 @@ func (k *kubelet) startLoad() (stop func()) {
 
 func (k *kubelet) scale(n int) { k.api.kubectl(fmt.Sprint("scale statefulset granary --replicas=", n)) }
 
+func (k *kubelet) wantSize(n int) {
+	k.t.Helper()
+	if got := k.api.get(statefulSetAPI).text("spec.replicas"); got != fmt.Sprint(n) {
+		k.t.Fatalf("the StatefulSet has %s pods, want %d", got, n)
+	}
+}
+
 func (k *kubelet) helm(args string) *process {
 	return startProcess(k.t, "helm "+args, k.api.tool("helm", args))
 }
 
-func (k *kubelet) startUpgrade(args string) *process {
+// chart returns the path of the current chart, relative to the test's directory.
+func (k *kubelet) chart() string {
 	chart, err := filepath.Abs(chartDir)
 	must(k.t, err)
 	if err := os.Symlink(chart, k.dir+"/chart"); !os.IsExist(err) {
 		must(k.t, err)
 	}
-	return k.helm("upgrade granary chart/ --reuse-values " + args)
+	return "chart/"
+}
+
+func (k *kubelet) startUpgrade(args string) *process {
+	return k.helm("upgrade granary " + k.chart() + " --reuse-values " + args)
 }
 
 func (k *kubelet) upgrade(args string) {
@@ -201,7 +215,7 @@ func (k *kubelet) upgrade(args string) {
 
 func (k *kubelet) finish(p *process) {
 	k.t.Helper()
-	k.until("helm "+p.Args[1]+" has ended", p.exited)
+	k.until(strings.Join(p.Args[:2], " ")+" has ended", p.exited)
 	if !p.ProcessState.Success() {
 		k.t.Fatalf("%v\n%s", p.Args, p.log)
 	}

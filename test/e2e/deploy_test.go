@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -221,7 +222,8 @@ func TestDeployPodValues(t *testing.T) {
 	// helm upgrade --reuse-values renders the chart without the values that the installed one did not have.
 	defaults := renderChart(t, "replicas=3")
 	o = renderChart(t, "rbac=null,serviceAccount=null,podSecurityContext=null,securityContext=null,podLabels=null,"+
-		"podZones=null,extraVolumes=null,extraVolumeMounts=null,drain.podLabels=null,drain.podAnnotations=null")
+		"podZones=null,extraVolumes=null,extraVolumeMounts=null,drain.podLabels=null,drain.podAnnotations=null,"+
+		"drain.jobTimeoutSeconds=null,firstOrdinal=null,restore=null")
 	for _, name := range []string{nodes, job} {
 		want(o[name], "spec.template", defaults[name].text("spec.template"))
 	}
@@ -231,6 +233,15 @@ func TestDeployNodeDefaults(t *testing.T) {
 	t.Parallel()
 	defaults := renderChart(t, "")
 	wantOutput(t, fmt.Sprint(defaults["ConfigMap/granary"].value), "shutdown_delay: 5s")
+	const helmTimeout = 300
+	if deadline := defaults["Job/granary-drain"].at("spec.activeDeadlineSeconds").value.(int); deadline >= helmTimeout {
+		t.Errorf("the job may run for %d s, which outlasts Helm's default timeout", deadline)
+	}
+	pod := defaults["StatefulSet/granary"].at("spec.template.spec")
+	token := pod.named("volumes", "kubernetes").list("projected.sources")[0].at("serviceAccountToken.expirationSeconds")
+	if left := token.value.(int) / 5; left < pod.at("terminationGracePeriodSeconds").value.(int) {
+		t.Errorf("a token that is due for renewal has %d s left, which is less than the grace period", left)
+	}
 	const template = "spec.template"
 	scaled := renderChart(t, "replicas=4")
 	if scaled["StatefulSet/granary"].text(template) != defaults["StatefulSet/granary"].text(template) {
@@ -255,6 +266,34 @@ func TestDeployPromQL(t *testing.T) {
 	must(t, os.WriteFile(queries, []byte(rules), 0o600))
 	runTool(t, "promtool", "check", "rules", "../../deploy/monitoring/alerts.yaml", queries)
 	runTool(t, "promtool", "test", "rules", "../../deploy/monitoring/alerts_test.yaml")
+}
+
+// TestDeployKEDA checks that a pod without samples counts as being at the threshold, and that no pods are an error.
+func TestDeployKEDA(t *testing.T) {
+	t.Parallel()
+	const test = `
+- interval: 1m
+  input_series:
+  - {series: 'up{job="granary",instance="a"}', values: 1+0x5}
+  - {series: 'up{job="granary",instance="b"}', values: 0+0x5}
+  - {series: '%s{job="granary",instance="a"}', values: 2+0x5}
+  promql_expr_test:
+  - {expr: %q, eval_time: 5m, exp_samples: [{labels: "{}", value: 2}]}`
+	var example manifest
+	text := regexp.MustCompile("apiVersion: keda[^`]*").FindString(monitoringPage(t))
+	must(t, yaml.Unmarshal([]byte(text), &example.value))
+	tests := "tests:"
+	for _, trigger := range example.list("spec.triggers") {
+		query := trigger.text("metadata.query")
+		tests += fmt.Sprintf(test, regexp.MustCompile(`granary_\w+`).FindString(query),
+			query+" - "+trigger.text("metadata.threshold"))
+		if trigger.at("metadata.ignoreNullValues").value != "false" {
+			t.Errorf("KEDA would take an empty result of %s for 0", query)
+		}
+	}
+	file := filepath.Join(t.TempDir(), "keda.yaml")
+	must(t, os.WriteFile(file, []byte(tests), 0o600))
+	runTool(t, "promtool", "test", "rules", file)
 }
 
 // TestDeployCompose runs the certificate step and validates each node's settings without starting it.

@@ -7,6 +7,8 @@ imagePullSecrets: []
 replicas: 3
 # 3 or 5. Fixed at installation.
 replicationFactor: 3
+# The number in the first pod's name. Fixed at installation.
+firstOrdinal: 0
 
 tls:
   # With false, anyone who can reach a pod can read and write all data.
@@ -17,11 +19,13 @@ tls:
   gossipSecret: ""
 
 drain:
-  # Before each upgrade or rollback, a job waits until the cluster can spare a pod.
+  # Before each upgrade, a job waits until the cluster can spare a pod.
   enabled: true
-  # How long that job may wait, and how long a stopping pod may drain or wait until it can be spared.
+  # How long that job waits. Helm's --timeout, 5 minutes by default, must be at least a minute longer.
+  jobTimeoutSeconds: 240
+  # How long a stopping pod may drain or wait until it can be spared.
   timeoutSeconds: 3600
-  # The job's pod has its own, because an injected sidecar would keep it from finishing.
+  # The pods of all jobs have their own, because an injected sidecar would keep them from finishing.
   podLabels: {}
   podAnnotations: {}
 
@@ -65,7 +69,8 @@ serviceAccount:
   automountToken: false
 
 rbac:
-  # Lets the pods' account get the scale of this StatefulSet. With false, grant that yourself.
+  # Lets the pods' account get this StatefulSet, and the job that applies replicas scale it. With false, grant the
+  # former yourself, and choose that at installation.
   create: true
 
 # Further volumes of the node's pod and their mounts, such as a connectors file, a CA bundle or a shared archive.
@@ -84,6 +89,9 @@ securityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true
   capabilities: {drop: [ALL]}
+
+# The arguments of granary restore, for helm template only; see docs/operations/deployment.md.
+restore: []
 
 clusterDomain: cluster.local
 podLabels: {}

@@ -1,6 +1,6 @@
 # Only the seed pods bootstrap, so that a large installation cannot form two clusters.
 expect=0
-[ "${POD_NAME##*-}" -ge "$SEED_COUNT" ] || expect=$SEED_COUNT
+[ $((${POD_NAME##*-} - FIRST_ORDINAL)) -ge "$SEED_COUNT" ] || expect=$SEED_COUNT
 case $POD_IP in *:*) POD_IP="[$POD_IP]" ;; esac
 zone=$POD_ZONE
 for pair in $POD_ZONES; do

@@ -24,7 +24,7 @@ app.kubernetes.io/component: node
 {{- define "granary.seeds" -}}
 {{- $root := first . -}}
 {{- range until (int $root.Values.replicationFactor) -}}
-{{ if . }},{{ end }}{{ include "granary.name" $root }}-{{ . }}.{{ include "granary.domain" $root }}:{{ last $ }}
+{{ if . }},{{ end }}{{ include "granary.name" $root }}-{{ add . (int $root.Values.firstOrdinal) }}.{{ include "granary.domain" $root }}:{{ last $ }}
 {{- end -}}
 {{- end }}
 
@@ -69,11 +69,78 @@ The number of pods. An upgrade keeps the current one unless it changes the value
 {{- $replicas := int .Values.replicas }}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (include "granary.name" .) }}
 {{- $recorded := get (.metadata.annotations | default dict) "granary.dev/replicas" }}
-{{- if eq (int $recorded) $replicas }}
+{{- /* A single pod means that the job of the installation has not run. */}}
+{{- if and (eq (int $recorded) $replicas) (ne (int .spec.replicas) 1) }}
 {{- $replicas = .spec.replicas }}
 {{- end }}
 {{- end }}
 {{- $replicas }}
+{{- end }}
+
+{{/* Not empty unless the chart is rendered without a cluster, as by helm template. */}}
+{{- define "granary.connected" -}}
+{{- if lookup "apps/v1" "StatefulSet" .Release.Namespace "" }}true{{ end }}
+{{- end }}
+
+{{/*
+Not empty if a job sets the number of pods, instead of spec.replicas. Helm 4 cannot roll back to a manifest with that
+field after something else has scaled the set, and Helm 3 resets the count. Removing the field scales the set to 1, so
+a release keeps the method that it was installed with.
+*/}}
+{{- define "granary.sizedByJob" -}}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (include "granary.name" .) }}
+{{- get (.metadata.annotations | default dict) "granary.dev/sized-by-job" }}
+{{- else }}
+{{- if and .Release.IsInstall (include "granary.rbac" .) }}{{ include "granary.connected" . }}{{ end }}
+{{- end }}
+{{- end }}
+
+{{- define "granary.rbac" -}}
+{{- if ne (toString (.Values.rbac).create) "false" }}true{{ end }}
+{{- end }}
+
+{{- define "granary.gracePeriod" -}}
+{{- /* A node takes up to 45 s to stop, after it has drained or the cluster can spare it. */}}
+{{- add .Values.drain.timeoutSeconds 45 }}
+{{- end }}
+
+{{- define "granary.kubernetesVolume" -}}
+- name: kubernetes
+  projected:
+    sources:
+      {{- /* The kubelet renews a token with a fifth of its life left, but not while its pod is terminating. */}}
+      - serviceAccountToken: {path: token, expirationSeconds: {{ include "granary.gracePeriod" . | mul 5 | max 3600 }}}
+      - configMap: {name: kube-root-ca.crt}
+      - downwardAPI:
+          items: [{path: namespace, fieldRef: {fieldPath: metadata.namespace}}]
+{{- end }}
+
+{{- define "granary.claim" -}}
+accessModes: [ReadWriteOnce]
+{{- with .Values.storage.className }}
+storageClassName: {{ quote . }}
+{{- end }}
+resources:
+  requests:
+    storage: {{ .Values.storage.size }}
+{{- end }}
+
+{{/* The start of a job's pod template. Takes the root context and the job's component. */}}
+{{- define "granary.jobPod" -}}
+{{- $root := first . -}}
+metadata:
+  labels:
+    {{- include "granary.labels" $root | nindent 4 }}
+    app.kubernetes.io/component: {{ last . }}
+    {{- include "granary.extraLabels" $root.Values.drain.podLabels | indent 4 }}
+  annotations: {{ toJson ($root.Values.drain.podAnnotations | default dict) }}
+spec:
+  {{- include "granary.pod" $root | nindent 2 }}
+  restartPolicy: Never
+{{- end }}
+
+{{- define "granary.jobResources" -}}
+{requests: {cpu: 50m, memory: 128Mi}, limits: {memory: 128Mi}}
 {{- end }}
 
 {{- define "granary.serviceAccount" -}}
@@ -108,18 +175,22 @@ nodeSelector: {{ toJson .Values.nodeSelector }}
 tolerations: {{ toJson .Values.tolerations }}
 {{- end }}
 
-{{/* A container that runs the chart's scripts in order. Takes the root context and their names. */}}
-{{- define "granary.container" -}}
-{{- $root := first . -}}
-image: {{ $root.Values.image | quote }}
-imagePullPolicy: {{ $root.Values.imagePullPolicy }}
+{{- define "granary.image" -}}
+image: {{ .Values.image | quote }}
+imagePullPolicy: {{ .Values.imagePullPolicy }}
 securityContext:
-  {{- with $root.Values.securityContext }}{{ toYaml . | nindent 2 }}{{ else }}
+  {{- with .Values.securityContext }}{{ toYaml . | nindent 2 }}{{ else }}
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true
   capabilities: {drop: [ALL]}
   {{- end }}
 terminationMessagePolicy: FallbackToLogsOnError
+{{- end }}
+
+{{/* A container that runs the chart's scripts in order. Takes the root context and their names. */}}
+{{- define "granary.container" -}}
+{{- $root := first . -}}
+{{ include "granary.image" $root }}
 command:
   - sh
   - -euc

@@ -1,5 +1,6 @@
 {{- if .Values.drain.enabled }}
 {{- $name := include "granary.name" . }}
+{{- $timeout := int (.Values.drain.jobTimeoutSeconds | default 240) }}
 # A stopping node waits for the same condition, but only this job can keep an upgrade from starting.
 apiVersion: batch/v1
 kind: Job
@@ -7,32 +8,28 @@ metadata:
   name: {{ $name }}-drain
   labels: {{- include "granary.labels" . | nindent 4 }}
   annotations:
-    helm.sh/hook: pre-upgrade,pre-rollback
+    # A rollback has no such job, because it is often what a degraded cluster needs.
+    helm.sh/hook: pre-upgrade
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+    helm.sh/hook-output-log-policy: hook-failed
 spec:
   backoffLimit: 2
-  activeDeadlineSeconds: {{ int .Values.drain.timeoutSeconds }}
+  podFailurePolicy:
+    rules: [{action: FailJob, onExitCodes: {operator: In, values: [3]}}]
+  # For a pod that does not start. Otherwise the script gives up first, and names the cause.
+  activeDeadlineSeconds: {{ add $timeout 45 }}
   template:
-    metadata:
-      labels:
-        {{- include "granary.labels" . | nindent 8 }}
-        app.kubernetes.io/component: drain
-        {{- include "granary.extraLabels" .Values.drain.podLabels | indent 8 }}
-      annotations: {{ toJson (.Values.drain.podAnnotations | default dict) }}
-    spec:
-      {{- include "granary.pod" . | nindent 6 }}
+    {{- include "granary.jobPod" (list . "drain") | nindent 4 }}
       {{- /* The hook runs before the upgrade that would create an account. */}}
       {{- with and (not (.Values.serviceAccount).create) (.Values.serviceAccount).name }}
       serviceAccountName: {{ quote . }}
       {{- end }}
-      restartPolicy: Never
       containers:
         - name: drain
           {{- include "granary.container" (list . "drain") | nindent 10 }}
-          resources:
-            requests: {cpu: 50m, memory: 128Mi}
-            limits: {memory: 128Mi}
+          resources: {{ include "granary.jobResources" . }}
           env:
+            - {name: TIMEOUT, value: {{ quote $timeout }}}
             - {name: SEEDS, value: {{ include "granary.seeds" (list . 7080) | quote }}}
       {{- if .Values.tls.enabled }}
           volumeMounts:

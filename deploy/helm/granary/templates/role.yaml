@@ -1,6 +1,6 @@
-{{- if ne (toString (.Values.rbac).create) "false" }}
+{{- if include "granary.rbac" . }}
 {{- $name := include "granary.name" . }}
-# A stopping node reads the desired number of pods, to tell a scale-in from a restart.
+# A stopping node reads its StatefulSet, to tell a scale-in from a restart. Nodes of 0.8.0 read its scale.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -8,7 +8,7 @@ metadata:
   labels: {{- include "granary.labels" . | nindent 4 }}
 rules:
   - apiGroups: [apps]
-    resources: [statefulsets/scale]
+    resources: [statefulsets, statefulsets/scale]
     resourceNames: [{{ quote $name }}]
     verbs: [get]
 ---

@@ -2,6 +2,13 @@
 {{- fail "replicas must be at least replicationFactor" }}
 {{- end }}
 {{- $name := include "granary.name" . }}
+{{- $first := int .Values.firstOrdinal }}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
+{{- if ne (int (.spec.ordinals).start) $first }}
+{{- fail (printf "firstOrdinal must be %d, the StatefulSet's spec.ordinals.start" (int (.spec.ordinals).start)) }}
+{{- end }}
+{{- end }}
+{{- $sizedByJob := include "granary.sizedByJob" . }}
 {{- $scheme := ternary "HTTPS" "HTTP" .Values.tls.enabled }}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -10,9 +17,15 @@ metadata:
   labels: {{- include "granary.labels" . | nindent 4 }}
   annotations:
     granary.dev/replicas: {{ quote .Values.replicas }}
+    granary.dev/sized-by-job: {{ quote $sizedByJob }}
 spec:
   serviceName: {{ $name }}-nodes
+  {{- if not $sizedByJob }}
   replicas: {{ include "granary.replicas" . }}
+  {{- end }}
+  {{- with $first }}
+  ordinals: {start: {{ . }}}
+  {{- end }}
   # No pod is ready without a quorum, so they must start together. Updates still replace one pod at a time.
   podManagementPolicy: Parallel
   minReadySeconds: {{ .Values.minReadySeconds }}
@@ -30,8 +43,7 @@ spec:
       {{- with include "granary.serviceAccount" . }}
       serviceAccountName: {{ quote . }}
       {{- end }}
-      # A node takes up to 45 s to stop, after it has drained or the cluster can spare it.
-      terminationGracePeriodSeconds: {{ add .Values.drain.timeoutSeconds 45 }}
+      terminationGracePeriodSeconds: {{ include "granary.gracePeriod" . }}
       topologySpreadConstraints:
         {{- with .Values.topologySpreadConstraints }}{{ toYaml . | nindent 8 }}{{ else }}
         - topologyKey: topology.kubernetes.io/zone
@@ -61,6 +73,7 @@ spec:
             - {name: POD_ZONES, value: "{{ range $pod, $zone := .Values.podZones }}{{ $pod }}={{ $zone }} {{ end }}"}
             - {name: SEEDS, value: {{ include "granary.seeds" (list . 7080) | quote }}}
             - {name: SEED_COUNT, value: {{ quote .Values.replicationFactor }}}
+            - {name: FIRST_ORDINAL, value: {{ quote $first }}}
             - {name: GRANARY_ADVERTISE_API, value: "$(POD_NAME).{{ include "granary.domain" . }}:7080"}
             {{- include "granary.defaults" . | indent 12 }}
             {{- with .Values.env }}{{ toYaml . | nindent 12 }}{{ end }}
@@ -86,13 +99,7 @@ spec:
       volumes:
         - {name: config, configMap: {name: {{ quote $name }}}}
         - {name: tmp, emptyDir: {}}
-        - name: kubernetes
-          projected:
-            sources:
-              - serviceAccountToken: {path: token}
-              - configMap: {name: kube-root-ca.crt}
-              - downwardAPI:
-                  items: [{path: namespace, fieldRef: {fieldPath: metadata.namespace}}]
+        {{- include "granary.kubernetesVolume" . | nindent 8 }}
         {{- if .Values.tls.enabled }}
         - name: certs
           projected:
@@ -113,11 +120,4 @@ spec:
   volumeClaimTemplates:
     - metadata:
         name: data
-      spec:
-        accessModes: [ReadWriteOnce]
-        {{- with .Values.storage.className }}
-        storageClassName: {{ quote . }}
-        {{- end }}
-        resources:
-          requests:
-            storage: {{ .Values.storage.size }}
+      spec: {{- include "granary.claim" . | nindent 8 }}
