@@ -117,15 +117,16 @@ func (f *Follower) PrepareStop(ctx context.Context) {
 		if err == nil {
 			set = latest
 		}
+		now := time.Now()
 		if slices.ContainsFunc(f.Peers.Seen(), runningPeer) {
-			peerRan = time.Now()
+			peerRan = now
 		}
 
 		var obstacle string
 		switch view := f.Cluster.View(); {
-		case time.Since(peerRan) > returnTimeout:
+		case now.Sub(peerRan) > returnTimeout:
 			f.Logger.Warn("stopping, because all other nodes are terminating or down and no pod has returned")
-		case set == nil && time.Since(start) < readTimeout:
+		case set == nil && now.Sub(start) < readTimeout:
 			obstacle = fmt.Sprint("cannot read the StatefulSet: ", err)
 		case set == nil:
 			obstacle = f.awaitSpare(view)
