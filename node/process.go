@@ -17,10 +17,12 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"google.golang.org/grpc"
 
+	"github.com/granary-dev/granary/apps/write/barrier"
 	"github.com/granary-dev/granary/cluster/history/exporter"
 	"github.com/granary-dev/granary/cluster/lifecycle/admin"
 	"github.com/granary-dev/granary/cluster/lifecycle/statefulset"
 	"github.com/granary-dev/granary/cluster/routing"
+	"github.com/granary-dev/granary/cluster/routing/shardcall"
 	"github.com/granary-dev/granary/gateway"
 	"github.com/granary-dev/granary/internal/fdlimit"
 	"github.com/granary-dev/granary/internal/retry"
@@ -269,6 +271,25 @@ func (p *Process) Addr() string { return p.listener.Addr().String() }
 
 // Node returns the node that the process serves.
 func (p *Process) Node() *Node { return p.node }
+
+// AwaitIdle returns once the acknowledged events, and all sends that followed from them, are applied. It checks one
+// shard at a time, so with several it may miss a send to one that it has already checked.
+func (p *Process) AwaitIdle(ctx context.Context) error {
+	// Without a clock only ctx limits the wait, because a turn that trains a model may take long.
+	w := barrier.Waiter{Grains: &shardcall.Grains{Caller: shardcall.Caller{Router: p.node.Router()}}}
+	for shards := w.Grains.AllShards(); len(shards) > 0; {
+		sent, err := w.Sent(ctx, shards[0])
+		switch {
+		case err != nil:
+			return err
+		case sent.Delivered >= sent.Applied:
+			shards = shards[1:]
+		case !retry.Sleep(ctx, 200*time.Microsecond):
+			return ctx.Err()
+		}
+	}
+	return nil
+}
 
 // Done yields the reason when the process cannot go on. Call Shutdown then.
 func (p *Process) Done() <-chan error { return p.done }

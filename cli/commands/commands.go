@@ -19,6 +19,7 @@ import (
 	"github.com/granary-dev/granary/cli/app"
 	"github.com/granary-dev/granary/cli/backup"
 	"github.com/granary-dev/granary/cli/config"
+	"github.com/granary-dev/granary/cli/eval"
 	"github.com/granary-dev/granary/cli/grain"
 	"github.com/granary-dev/granary/cli/load"
 	"github.com/granary-dev/granary/cli/run"
@@ -186,12 +187,12 @@ recommendations and other jobs; see docs/reference/built-in-kinds.md.`,
 	for _, l := range env.Limits {
 		host.Limits = append(host.Limits, config.Limit(l))
 	}
-	imports, eval := grain.ImportCommand(a), scoring.EvalCommand(a, host)
+	imports, evaluate := grain.ImportCommand(a), eval.Command(a, host)
 	listUnder(imports, appsTitle, "app")
 	listUnder(imports, builtInTitle, "ratings", "transactions")
-	listUnder(eval, appsTitle, "app")
-	listUnder(eval, builtInTitle, "fraud", "recommend")
-	addSection(root, appsTitle, append(app.Commands(a), eval, imports))
+	listUnder(evaluate, appsTitle, "app")
+	listUnder(evaluate, builtInTitle, "fraud", "recommend")
+	addSection(root, appsTitle, append(app.Commands(a), evaluate, imports))
 	addSection(root, "RUN NODES", run.Commands(a, host))
 	addSection(root, "ANALYZE", sql.Commands(a))
 	addSection(root, "MESSAGING", topic.Commands(a))
@@ -259,6 +260,8 @@ type Node interface {
 	Shutdown(ctx context.Context) error
 	// Done yields the reason when the node ends by itself.
 	Done() <-chan error
+	// AwaitIdle returns once all accepted events, and the sends that they caused, are applied.
+	AwaitIdle(ctx context.Context) error
 }
 
 // StartNode starts a node and returns when it takes calls. Its errors are one line that says why: a port in use, a

@@ -278,6 +278,7 @@ type devNode struct {
 
 func (n *devNode) Addr() string                       { return n.address }
 func (n *devNode) Done() <-chan error                 { return n.done }
+func (n *devNode) AwaitIdle(context.Context) error    { return nil }
 func (n *devNode) Shutdown(ctx context.Context) error { return n.shutdown(ctx) }
 
 // starter starts n, and notes the options.

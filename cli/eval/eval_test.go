@@ -1,12 +1,13 @@
 package eval
 
 import (
-	"fmt"
+	"context"
+	"math"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/granary-dev/granary/dataset"
+	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/node"
 	"github.com/granary-dev/granary/test/testkit/testnode"
 )
@@ -20,8 +21,8 @@ func check(t *testing.T, err error) {
 	}
 }
 
-func dataOf[T any](rows ...T) Data[T] {
-	return Data[T]{"<b>.csv", func(yield func(T, error) bool) {
+func dataOf[T any](rows ...T) source[T] {
+	return source[T]{"<b>.csv", func(yield func(T, error) bool) {
 		for _, row := range rows {
 			if !yield(row, nil) {
 				return
@@ -30,60 +31,36 @@ func dataOf[T any](rows ...T) Data[T] {
 	}}
 }
 
-func checkPage(t *testing.T, r Report) {
+func checkPage(t *testing.T, r *report) {
 	var b strings.Builder
-	check(t, r.WriteHTML(&b))
+	check(t, r.writeHTML(&b))
 	has := func(s string) bool { return strings.Contains(b.String(), s) }
 	if !has("&lt;b&gt;.csv") || !has("<title>granary</title>") || has("NaN") || has("http") || has("<b>") {
 		t.Error(b.String())
 	}
 }
 
-func TestReplayRatings(t *testing.T) {
-	var rows []dataset.Rating
-	rate := func(user, product string, i int, halfStars uint32) {
-		rows = append(rows, dataset.Rating{Time: epoch.Add(time.Duration(len(rows)) * time.Second),
-			User: fmt.Sprint(user, i), Product: fmt.Sprint(product, i), HalfStars: halfStars})
+func near(t *testing.T, name string, got, want float64) {
+	t.Helper()
+	if !(math.Abs(got-want) < 1e-9) {
+		t.Errorf("%s = %v, want %v", name, got, want)
 	}
-	// Each tested rating can be predicted only from the one just before it.
-	for i := range 20 {
-		rate("leader", "book", i, 10)
-		rate("follower", "book", i, 10)
-		rate("leader", "sequel", i, 10)
-		rate("follower", "sequel", i, 10)
-		rate("follower", "sequel", i, 9)
-		rate("follower", "flop", i, 2)
-	}
-	p, err := PlanRecommend(t.Context(), dataOf(rows...), RecommendProtocol{MinRating: 4, Sample: 10})
-	check(t, err)
-	r, err := p.Run(t.Context(), testnode.Serve(t, node.ProcessOptions{}).Conn, func(int, int) {})
-	check(t, err)
-	if r.Replayed != 100 || r.Eligible != 20 || r.Tested != 10 || r.Rankings[0].RecallAt1 != 1 {
-		t.Errorf("%+v", r)
-	}
-	checkPage(t, r.Report())
 }
 
-func TestReplayRepeats(t *testing.T) {
-	var rows []dataset.Rating
-	for day := range 3 {
-		for user := range 12 {
-			rows = append(rows, dataset.Rating{Time: epoch.AddDate(0, 0, day), User: fmt.Sprint(user),
-				Product: fmt.Sprint("staple", user), Action: []dataset.Action{dataset.Viewed, dataset.Purchased}[day%2]})
-		}
+// testRunner keeps its nodes until the test ends, so that their journals can be read.
+type testRunner struct {
+	runner
+	nodes []*localNode
+}
+
+// newTestRunner takes nil for the built-in kinds.
+func newTestRunner(t *testing.T, kinds *grains.Catalog, p period) *testRunner {
+	r := &testRunner{runner: runner{period: p}}
+	r.startNode = func(context.Context) (*localNode, error) {
+		s := testnode.Serve(t, node.ProcessOptions{Options: node.Options{Catalog: kinds, Shards: 1}})
+		n, err := newLocalNode(s.Process, s.Conn, func() {})
+		r.nodes = append(r.nodes, n)
+		return n, err
 	}
-	protocol := RecommendProtocol{MinRating: 4}
-	if _, err := PlanRecommend(t.Context(), dataOf(rows...), protocol); err == nil {
-		t.Error("repeats are tested by default")
-	}
-	protocol.IncludeSeen = true
-	p, err := PlanRecommend(t.Context(), dataOf(rows...), protocol)
-	check(t, err)
-	r, err := p.Run(t.Context(), testnode.Serve(t, node.ProcessOptions{}).Conn, func(int, int) {})
-	check(t, err)
-	if r.Tested != 24 || r.Repeats != 24 || r.Rejected != 0 || r.Rankings[0].RecallAt1 < 0.5 ||
-		r.Rankings[3].RecallAt1 != 1 || !strings.Contains(r.Report().Verdict, "best baseline (own top ten)") {
-		t.Errorf("%+v", r.Report())
-	}
-	checkPage(t, r.Report())
+	return r
 }

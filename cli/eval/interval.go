@@ -1,24 +1,24 @@
 package eval
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"math/rand/v2"
 	"slices"
 )
 
-// resamples is the number of bootstrap samples.
-const resamples = 1000
+const (
+	// resamples is the number of bootstrap samples.
+	resamples = 1000
+	// With fewer groups that matter to a figure, the bootstrap understates its noise.
+	minGroups = 10
+)
 
-// Interval is a 95% confidence interval.
-type Interval struct {
+// interval is a 95% confidence interval.
+type interval struct {
 	Low  float64 `json:"low"`
 	High float64 `json:"high"`
-}
-
-// withInterval formats a figure as "0.572 (0.463-0.681)".
-func withInterval(v float64, i Interval) string {
-	return fmt.Sprintf("%.3f (%.3f-%.3f)", v, i.Low, i.High)
 }
 
 // grouping assigns each case to a group, such as its account. Cases of one group are not independent, so the
@@ -83,37 +83,71 @@ func (e estimate) minus(other estimate) estimate {
 }
 
 // interval is the percentile interval of the samples in which the figure is defined.
-func (e estimate) interval() Interval {
+func (e estimate) interval() interval {
 	defined := slices.DeleteFunc(slices.Clone(e.samples), math.IsNaN)
 	if len(defined) == 0 {
-		return Interval{e.value, e.value}
+		return interval{e.value, e.value}
 	}
 	slices.Sort(defined)
 	tail := len(defined) / 40
-	return Interval{defined[tail], defined[len(defined)-1-tail]}
+	return interval{defined[tail], defined[len(defined)-1-tail]}
 }
 
-// Comparison is Granary's lead over the best baseline in the main metric.
-type Comparison struct {
+// figure returns the members of the JSON output.
+func (e estimate) figure() (float64, interval) { return e.value, e.interval() }
+
+// cell formats a figure as "0.572 (0.463-0.681)".
+func cell(v float64, i interval) string { return fmt.Sprintf("%.3f (%.3f-%.3f)", v, i.Low, i.High) }
+
+// share is NaN for 0 of 0, which the bootstrap takes as undefined.
+func share[N int | int64](part, total N) float64 { return float64(part) / float64(total) }
+
+// method is the measured performance of Granary or of a baseline.
+type method struct {
+	Method string `json:"method"`
+	// figures has a column of the report for each metric, and main is the one that methods are compared in.
+	figures []estimate
+	main    estimate
+	// curves has a curve for each chart of the report.
+	curves [2][]point
+}
+
+func (m method) cells() []string {
+	return append([]string{m.Method}, column(m.figures, func(e estimate) string { return cell(e.figure()) })...)
+}
+
+// comparison is the first method's lead over the best baseline in the main metric.
+type comparison struct {
 	Baseline   string   `json:"baseline"`
 	Difference float64  `json:"difference"`
-	Interval   Interval `json:"interval"`
+	Interval   interval `json:"interval"`
+
+	methods []method
 }
 
-func compare(granary estimate, baseline string, best estimate) Comparison {
-	d := granary.minus(best)
-	return Comparison{baseline, d.value, d.interval()}
+// compare takes Granary's methods, followed by some baselines.
+func compare(methods []method, baselines int) comparison {
+	best := slices.MaxFunc(methods[len(methods)-baselines:], func(a, b method) int {
+		return cmp.Compare(a.main.value, b.main.value)
+	})
+	lead := methods[0].main.minus(best.main)
+	return comparison{best.Method, lead.value, lead.interval(), methods}
 }
 
-// sentence states the comparison for a verdict. granary is Granary's value of the named metric.
-func (c Comparison) sentence(name string, granary float64) string {
-	finding := "Granary is not clearly better or worse than"
+// sentence states the comparison for a verdict. It rests on a number of groups, for which noun is the plural.
+func (c comparison) sentence(metric string, groups int, noun string) string {
+	finding := "not clearly better or worse"
 	switch {
+	case groups < minGroups:
+		return fmt.Sprintf("The data is too small to compare Granary with the baselines: that needs at least %d tested "+
+			"%s, not %d.", minGroups, noun, groups)
 	case c.Interval.Low > 0:
-		finding = "Granary is better than"
+		finding = "better"
 	case c.Interval.High < 0:
-		finding = "Granary is worse than"
+		finding = "worse"
 	}
-	return fmt.Sprintf("%s the best baseline (%s): %s %.3f against %.3f, a difference of %+.3f (95%% interval %+.3f to "+
-		"%+.3f).", finding, c.Baseline, name, granary, granary-c.Difference, c.Difference, c.Interval.Low, c.Interval.High)
+	granary := c.methods[0].main.value
+	return fmt.Sprintf("Granary is %s than the best baseline (%s): %s %.3f against %.3f, a difference of %+.3f (95%% "+
+		"interval %+.3f to %+.3f).", finding, c.Baseline, metric, granary, granary-c.Difference, c.Difference,
+		c.Interval.Low, c.Interval.High)
 }

@@ -44,7 +44,7 @@ func TestIntervalSkipsUndefinedSamples(t *testing.T) {
 	e := groupsOf(3, 1).bootstrap(func(w []int) []float64 {
 		return []float64{float64(2*w[0]) / float64(w[0]), math.NaN()}
 	})
-	if e[0].interval() != (Interval{2, 2}) || e[1].value != 0 || e[1].interval() != (Interval{}) {
+	if e[0].interval() != (interval{2, 2}) || e[1].value != 0 || e[1].interval() != (interval{}) {
 		t.Error(e[0].interval(), e[1].value, e[1].interval())
 	}
 }
@@ -57,9 +57,9 @@ func TestComparisonIsPaired(t *testing.T) {
 		"is worse":       func(i int) float64 { return float64(i%2) - 0.01 },
 		"is not clearly": func(i int) float64 { return float64(1-i%2) + 0.01 },
 	} {
-		e := estimateMean(g, value)
-		if got := compare(e, "coin", baseline).sentence("mean", e.value); !strings.Contains(got, want) ||
-			!strings.Contains(got, "against 0.500") {
+		c := compare([]method{{main: estimateMean(g, value)}, {main: baseline}}, 1)
+		got := c.sentence("mean", g.count, "coins")
+		if !strings.Contains(got, want) || !strings.Contains(got, "against 0.500") {
 			t.Errorf("%q, want %q", got, want)
 		}
 	}

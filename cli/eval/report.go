@@ -1,66 +1,124 @@
 package eval
 
 import (
+	"cmp"
 	_ "embed"
 	"fmt"
 	"html/template"
 	"io"
 	"math"
 	"strings"
-	"time"
 
 	"golang.org/x/text/language"
 	"golang.org/x/text/message"
+
+	"github.com/granary-dev/granary/cli"
 )
 
-// Report is a result laid out for a terminal or a web page.
-type Report struct {
-	Title   string
-	Verdict string
-	Facts   []Fact
-	Tables  []Table
-	Charts  []chart
-	Notes   []string
+// report is a result laid out for a terminal or a web page.
+type report struct {
+	Title, Verdict string
+	Facts          []cli.Figure
+	Tables         []*table
+	Charts         []chart
+	Notes          []string
 }
 
-// Fact describes the data or the protocol.
-type Fact struct{ Name, Value string }
-
-// Table has a name and its figures in each row.
-type Table struct {
-	// Title is optional. A table without one compares methods, and has Granary in its first row.
+// table has a name and its figures in each row. One without a title compares methods, and has Granary first.
+type table struct {
 	Title  string
 	Header []string
 	Rows   [][]string
 }
 
-func (t *Table) add(cells ...string) { t.Rows = append(t.Rows, cells) }
-
 // english groups the digits of large numbers.
 var english = message.NewPrinter(language.English)
 
-func (p Period) describe() string {
-	format := func(t time.Time, open string) string {
-		if t.IsZero() {
-			return open
-		}
-		return strings.TrimSuffix(t.UTC().Format(time.DateTime+" MST"), " 00:00:00 UTC")
+// newReport starts a report. replayed and tested describe those rows, after their number.
+func (s *summary) newReport(title, replayed, tested string) *report {
+	r := &report{Title: title, Verdict: s.Verdict}
+	r.fact("data", "%s", s.Data)
+	r.fact("replayed", "%d %s", s.Replayed, replayed)
+	r.fact("test period", "%s", s.describe())
+	r.fact("tested", "%d %s", s.Tested, tested)
+	if s.Rejected > 0 {
+		r.note("Events refused by the node: %d. The first: %s", s.Rejected, s.FirstRejection)
 	}
-	return "from " + format(p.From, "the start") + " until " + format(p.Until, "the end")
+	return r
 }
 
-func (r Replay) rejections() []string {
-	if r.Rejected == 0 {
-		return nil
+func (r *report) fact(name, format string, args ...any) {
+	r.Facts = append(r.Facts, cli.Figure{name, cli.Plain(english.Sprintf(format, args...))})
+}
+
+func (r *report) note(format string, args ...any) {
+	r.Notes = append(r.Notes, english.Sprintf(format, args...))
+}
+
+// noteCount adds a note on a number, unless that is 0.
+func (r *report) noteCount(n int, format string, args ...any) {
+	if n > 0 {
+		r.note(format, append([]any{n}, args...)...)
 	}
-	return []string{english.Sprintf("Events refused by the node: %d. The first: %s", r.Rejected, r.FirstRejection)}
+}
+
+func (r *report) table(title string, header ...string) *table {
+	t := &table{Title: title, Header: header}
+	r.Tables = append(r.Tables, t)
+	return t
+}
+
+func (t *table) add(cells ...string) { t.Rows = append(t.Rows, cells) }
+
+// compare adds a table of the methods, and draws their curves in the charts. A Y axis grows to fit them.
+func (r *report) compare(methods []method, metrics []string, charts ...chart) {
+	r.table("", append([]string{"Ranked by"}, metrics...)...).Rows = column(methods, method.cells)
+	for i, c := range charts {
+		for _, m := range methods {
+			c.Curves = append(c.Curves, curve{m.Method, m.curves[i]})
+			for _, p := range m.curves[i] {
+				c.Y.max = max(c.Y.max, math.Ceil(p.y*20)/20)
+			}
+		}
+		r.Charts = append(r.Charts, c)
+	}
+}
+
+// percent keeps a small share from rounding to zero.
+func percent(v float64) string {
+	if v > 0 && v < 0.01 {
+		return fmt.Sprintf("%.2g%%", 100*v)
+	}
+	return fmt.Sprintf("%.1f%%", 100*v)
+}
+
+func (r *report) print(a *cli.App) error {
+	fmt.Fprintln(a.Out, cli.Reflow(cli.Plain(r.Verdict)))
+	err := a.PrintFigures(append(r.Facts, cli.Figure{})...)
+	for _, t := range r.Tables {
+		if t.Title != "" {
+			fmt.Fprintln(a.Out, cli.Plain(t.Title))
+		}
+		titles := column(t.Header, func(title string) string { return ">" + strings.ToUpper(title) })
+		titles[0] = titles[0][1:] // only figures are aligned to the right
+		table := a.NewTable(titles...)
+		for _, row := range t.Rows {
+			err = cmp.Or(err, table.Row(row...))
+		}
+		err = cmp.Or(err, table.Flush())
+		fmt.Fprintln(a.Out)
+	}
+	for _, note := range r.Notes {
+		fmt.Fprint(a.Out, cli.Reflow(cli.Plain(note)))
+	}
+	return err
 }
 
 //go:embed report.html
 var page string
 
-// WriteHTML writes a page that has no scripts and loads nothing.
-func (r Report) WriteHTML(w io.Writer) error {
+// writeHTML writes a page that has no scripts and loads nothing.
+func (r *report) writeHTML(w io.Writer) error {
 	return template.Must(template.New("report").Parse(page)).Execute(w, r)
 }
 

@@ -60,6 +60,7 @@ type Node interface {
 	Addr() string
 	Shutdown(context.Context) error
 	Done() <-chan error
+	AwaitIdle(context.Context) error
 }
 
 // nodeRun is a node that is started by a command.
@@ -276,7 +277,7 @@ func firstTry(ctx context.Context, address string) string {
 }
 
 // StartTemporaryNode starts a node on loopback in this process. Stopping it removes its data.
-func StartTemporaryNode(ctx context.Context, a *cli.App, h *Host, shards int) (_ *cli.Target, stop func(), err error) {
+func StartTemporaryNode(ctx context.Context, a *cli.App, h *Host, shards int) (_ Node, stop func(), err error) {
 	const next = "set TMPDIR to a writable directory with free space"
 	c, err := config.Load(config.Sources{Form: config.Alone})
 	if err != nil {
@@ -294,7 +295,7 @@ func StartTemporaryNode(ctx context.Context, a *cli.App, h *Host, shards int) (_
 		remove()
 		return nil, nil, cli.Fail(next, "eval: cannot start a temporary node: %w", err)
 	}
-	return &cli.Target{Addresses: []string{node.Addr()}, Timeout: time.Minute}, func() {
+	return node, func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTime)
 		defer cancel()
 		_ = node.Shutdown(ctx) // its data is discarded

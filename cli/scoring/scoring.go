@@ -1,4 +1,4 @@
-// Package scoring holds the commands for fraud decisions and recommendations: fraud and eval.
+// Package scoring holds the command fraud, which explains decisions and manages the policy.
 package scoring
 
 import (

@@ -1,24 +1,20 @@
 package eval
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"google.golang.org/grpc"
-
+	"github.com/granary-dev/granary/client"
 	"github.com/granary-dev/granary/dataset"
-	"github.com/granary-dev/granary/node"
-	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
-	"github.com/granary-dev/granary/test/testkit/testnode"
 )
 
-func records(t *testing.T, conn *grpc.ClientConn, kind string, events ...string) (all []*granaryv1.HistoryRecord) {
-	for item, err := range subscribe(t.Context(), conn, &granaryv1.SubscribeRequest{
+func records(t *testing.T, n *localNode, kind string, events ...string) (all []*granaryv1.HistoryRecord) {
+	for item, err := range client.Subscribe(t.Context(), n.conn, &granaryv1.SubscribeRequest{
+		From:   &granaryv1.SubscribeRequest_Start{Start: granaryv1.SubscribeStart_SUBSCRIBE_START_BEGINNING},
 		Source: &granaryv1.SubscribeRequest_Kind{Kind: kind}, Types: events, UntilLive: true}).Items() {
 		check(t, err)
 		all = append(all, item.GetRecord())
@@ -26,7 +22,7 @@ func records(t *testing.T, conn *grpc.ClientConn, kind string, events ...string)
 	return all
 }
 
-func TestPlanFraud(t *testing.T) {
+func TestSelectCases(t *testing.T) {
 	charge := func(hour time.Duration, account string, fraud bool) dataset.Transaction {
 		return dataset.Transaction{Time: epoch.Add(hour * time.Hour), Account: account, Fraud: fraud}
 	}
@@ -36,14 +32,16 @@ func TestPlanFraud(t *testing.T) {
 		charge(48, "known", true), charge(49, "old", false),
 		dataset.Transaction{Time: epoch.Add(50 * time.Hour), Cents: -1}, charge(72, "late", true),
 	)
-	protocol := FraudProtocol{Period: Period{epoch.Add(day), epoch.Add(3 * day)}, LabelDelay: day, ExcludeKnownFrom: epoch}
-	p, err := PlanFraud(t.Context(), data, protocol)
-	check(t, err)
-	if len(p.cases) != 2 || p.cases[0].row != 2 || p.cases[1].row != 4 || p.result.Excluded != 1 {
-		t.Errorf("%+v", p)
+	startingAt := func(from time.Time) *detection {
+		return &detection{runner: &runner{period: period{from, epoch.Add(3 * day)}}, data: data, delay: day,
+			ExcludeKnownFrom: epoch}
 	}
-	protocol.From = epoch.Add(2 * day)
-	if _, err := PlanFraud(t.Context(), data, protocol); err == nil {
+	d := startingAt(epoch.Add(day))
+	check(t, d.selectCases(t.Context()))
+	if len(d.cases) != 2 || d.cases[0].row != 2 || d.cases[1].row != 4 || d.Excluded != 1 {
+		t.Errorf("%+v", d)
+	}
+	if startingAt(epoch.Add(2*day)).selectCases(t.Context()) == nil {
 		t.Error("a test period without frauds was accepted")
 	}
 }
@@ -60,23 +58,21 @@ func TestReplayFraud(t *testing.T) {
 	}
 	rows[290].Merchant = ""
 	for fraudsOnly, labels := range map[bool][2]int{false: {82, 84}, true: {1, 1}} {
-		conn := testnode.Serve(t, node.ProcessOptions{}).Conn
-		p, err := PlanFraud(t.Context(), dataOf(rows...), FraudProtocol{LabelDelay: 3 * day, FraudsOnly: fraudsOnly})
-		check(t, err)
-		r, err := p.Run(t.Context(), conn, func(int, int) {})
-		check(t, err)
+		runner := newTestRunner(t, nil, period{})
+		r := &detection{runner: &runner.runner, data: dataOf(rows...), delay: 3 * day, FraudsOnly: fraudsOnly}
+		check(t, r.evaluate(t.Context(), &builtInDetector{}))
 		if r.Tested != 59 || r.Frauds != 2 || r.Rejected != 2 || r.Labels < labels[0] || r.Labels > labels[1] ||
 			r.Rankings[0].AUC != 1 || r.Detections[0].Caught != 2 || !strings.HasPrefix(r.Verdict, "The data is too small") {
 			t.Errorf("%+v", r)
 		}
-		checkNoLeak(t, conn)
-		checkPage(t, r.Report())
+		checkNoLeak(t, runner.nodes[0])
+		checkPage(t, r.report())
 	}
 }
 
 // checkNoLeak compares the order of labels and decisions in the journal with their order in event time.
-func checkNoLeak(t *testing.T, conn *grpc.ClientConn) {
-	labels, decisions := records(t, conn, "account", "Labelled"), records(t, conn, "account", "Authorize")
+func checkNoLeak(t *testing.T, n *localNode) {
+	labels, decisions := records(t, n, "account", "Labelled"), records(t, n, "account", "Authorize")
 	if len(labels) == 0 || len(decisions) == 0 || decisions[0].GetEventTime() == nil {
 		t.Fatalf("%d labels, %d decisions", len(labels), len(decisions))
 	}
@@ -97,12 +93,11 @@ func TestReplayOrdersMerchantsCharges(t *testing.T) {
 		rows = append(rows, dataset.Transaction{ID: fmt.Sprint(i), Time: epoch.Add(time.Duration(i) * time.Second),
 			Account: fmt.Sprint(i), Merchant: "shop", Cents: 1000, Labelled: true, Fraud: i%2 == 0})
 	}
-	conn := testnode.Serve(t, node.ProcessOptions{Options: node.Options{Shards: 1}}).Conn
-	p, err := PlanFraud(t.Context(), dataOf(rows...), FraudProtocol{LabelDelay: day})
-	check(t, err)
-	_, err = p.Run(t.Context(), conn, func(int, int) {})
-	check(t, err)
-	charges, decisions := records(t, conn, "merchant", "Seen"), records(t, conn, "account", "Authorize")
+	runner := newTestRunner(t, nil, period{})
+	r := &detection{runner: &runner.runner, data: dataOf(rows...), delay: day}
+	check(t, r.evaluate(t.Context(), &builtInDetector{}))
+	n := runner.nodes[0]
+	charges, decisions := records(t, n, "merchant", "Seen"), records(t, n, "account", "Authorize")
 	if len(charges) != 60 || len(decisions) != 12 {
 		t.Fatalf("%d charges, %d decisions", len(charges), len(decisions))
 	}
@@ -120,7 +115,7 @@ func TestReplayOrdersMerchantsCharges(t *testing.T) {
 }
 
 func TestBatchHidesFewCharges(t *testing.T) {
-	r := newFraudReplay(nil, &FraudResult{FraudProtocol: FraudProtocol{LabelDelay: day}}, false)
+	r := newChargeReplay(&detection{delay: day}, nil, false)
 	r.sent = map[string]int{"small": 99, "large": 100}
 	r.add(dataset.Transaction{Time: epoch, Account: "a", Merchant: "small"})
 	r.add(dataset.Transaction{Time: epoch, Account: "b", Merchant: "large"})
@@ -137,25 +132,22 @@ func TestBatchHidesFewCharges(t *testing.T) {
 	}
 }
 
-func TestPublisherWaitsForSendsOfAsk(t *testing.T) {
-	conn := testnode.Serve(t, node.ProcessOptions{}).Conn
-	p, err := newPublisher(t.Context(), conn, "account", &Replay{})
+func TestPublishWaitsForSendsOfAsk(t *testing.T) {
+	n, err := newTestRunner(t, nil, period{}).startNode(t.Context())
 	check(t, err)
-	defer p.close()
+	defer n.close()
 	for i := range 20 {
-		request := &accountv1.Authorize{TransactionId: fmt.Sprint(i), Merchant: "shop"}
-		if !p.ask("account/a", epoch, request, &accountv1.Decision{}) {
-			t.Fatal(context.Cause(p.ctx), p.counts)
-		}
-		check(t, p.publish(nil))
-		if got := len(records(t, conn, "merchant")); got < i+1 {
+		c := &testCase{Transaction: dataset.Transaction{ID: fmt.Sprint(i), Time: epoch, Account: "a", Merchant: "shop"}}
+		check(t, newChargeReplay(nil, n, false).authorize(t.Context(), c))
+		check(t, n.publish(t.Context(), nil))
+		if got := len(records(t, n, "merchant")); got < i+1 {
 			t.Fatalf("the merchant has %d of %d requests", got, i+1)
 		}
 	}
 }
 
-func TestDailyCharges(t *testing.T) {
-	d := dailyCharges{}
+func TestDailyCounts(t *testing.T) {
+	d := dailyCounts{}
 	got := column([]time.Duration{0, 1, 23, 24, 72}, func(hour time.Duration) int {
 		d.next(dataset.Transaction{Time: epoch.Add(hour * time.Hour), Account: "other"})
 		return d.next(dataset.Transaction{Time: epoch.Add(hour * time.Hour), Account: "a"})

@@ -8,12 +8,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/granary-dev/granary/client"
 	"github.com/granary-dev/granary/dataset"
-	"github.com/granary-dev/granary/grains/account/fraud"
-	"github.com/granary-dev/granary/node"
 	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
-	"github.com/granary-dev/granary/test/testkit/testnode"
 )
 
 // The loops compute the features of labels in different ways.
@@ -23,9 +19,8 @@ func TestLoopsAgreeWithoutStops(t *testing.T) {
 		"derive: {odds: ip.rate * 2.0}"
 	expiring := strings.Replace(source, "user: {key: user,", "user: {key: user, ttl: 2d,", 1)
 	for _, source := range []string{source, expiring} {
-		protocol := FraudProtocol{Period: Period{From: epoch.Add(4 * day)}, LabelDelay: 5 * time.Hour}
 		scored := 0
-		for row, err := range planApp(t, source, loginsFile(800), protocol).backtest(t.Context(), noProgress) {
+		for row, err := range loadApp(t, source, loginsFile(800), epoch.Add(4*day), 5*time.Hour).backtest(t) {
 			check(t, err)
 			if !proto.Equal(row.Decision, row.Obeyed) {
 				t.Fatalf("row %d has %v in the open loop, and %v in the closed one", row.Seq, row.Decision, row.Obeyed)
@@ -56,26 +51,21 @@ decide:
 		at := epoch.Add(time.Duration(i) * 25 * time.Hour).Format(time.DateTime)
 		file += fmt.Sprintf("%s,u,evil,1\n%[1]s,u,good,0\n", at)
 	}
-	p := planApp(t, source, file, FraudProtocol{Period: Period{From: epoch.Add(2 * day)}, LabelDelay: time.Hour})
-	r, err := p.Run(t.Context(), noProgress)
-	check(t, err)
+	r := loadApp(t, source, file, epoch.Add(2*day), time.Hour).measure(t)
 	// In the closed loop, every third login passes, because the two before it were stopped.
 	if r.declines.Caught != 12 || r.ClosedLoop.declines.Caught != 8 || r.ClosedLoop.Stopped != 8 ||
 		!strings.Contains(r.Verdict, "8 of 12 positives") {
 		t.Errorf("the open loop stops %d, and the closed one %d: %s", r.declines.Caught, r.ClosedLoop.Stopped, r.Verdict)
 	}
-	if rows := r.Report().Tables[0].Rows; rows[0][2] != "12 (100.0%)" || rows[1][2] != "8 (66.7%)" {
+	if rows := r.report().Tables[0].Rows; rows[0][2] != "12 (100.0%)" || rows[1][2] != "8 (66.7%)" {
 		t.Errorf("the table of the loops has %q", rows)
 	}
 }
 
 func TestClosedLoopHasTheHoldout(t *testing.T) {
 	source := loginsApp + "    stops: [challenge]\n    holdout: 0.3\n"
-	protocol := FraudProtocol{Period: Period{From: epoch.Add(6 * day)}, LabelDelay: 5 * time.Hour}
-	r, err := planApp(t, source, loginsFile(1000), protocol).Run(t.Context(), noProgress)
-	check(t, err)
-	plain, err := planApp(t, loginsApp, loginsFile(1000), protocol).Run(t.Context(), noProgress)
-	check(t, err)
+	r := loadApp(t, source, loginsFile(1000), epoch.Add(6*day), 5*time.Hour).measure(t)
+	plain := loadApp(t, loginsApp, loginsFile(1000), epoch.Add(6*day), 5*time.Hour).measure(t)
 	if closed := r.ClosedLoop; closed.HeldOut == 0 || closed.Stopped <= closed.HeldOut {
 		t.Errorf("%d events were stopped, and %d held out", closed.Stopped, closed.HeldOut)
 	}
@@ -94,16 +84,15 @@ func TestClosedLoopDoesNotChargeDeclines(t *testing.T) {
 		}
 		rows = append(rows, row)
 	}
-	p, err := PlanFraud(t.Context(), dataOf(rows...), FraudProtocol{LabelDelay: time.Hour, FraudsOnly: true})
-	check(t, err)
-	conn := testnode.Serve(t, node.ProcessOptions{}).Conn
-	_, err = client.Ask(t.Context(), conn, fraud.PolicyGrain, &fraudv1.Policy{BlockedMerchants: []string{"85"},
-		DeclineThreshold: new(1.0)}, &fraudv1.ActivePolicy{})
-	check(t, err)
-	r, err := p.Obeying().Run(t.Context(), conn, func(int, int) {})
-	check(t, err)
-	charges := len(records(t, conn, "account", "Charged"))
-	if r.Tested != 20 || r.declines.Flagged != 1 || charges != 99 || r.Labels != 1 {
-		t.Errorf("%d of %d were declined, with %d charges and %d labels", r.declines.Flagged, r.Tested, charges, r.Labels)
+	runner := newTestRunner(t, nil, period{})
+	r := &detection{runner: &runner.runner, data: dataOf(rows...), delay: time.Hour, FraudsOnly: true}
+	policy := &fraudv1.Policy{BlockedMerchants: []string{"85"}, DeclineThreshold: new(1.0)}
+	check(t, r.evaluate(t.Context(), &builtInDetector{policy: policy, closedLoop: true}))
+	sent := func(n *localNode) [2]int {
+		return [2]int{len(records(t, n, "account", "Charged")), len(records(t, n, "account", "Labelled"))}
+	}
+	open, closed := sent(runner.nodes[0]), sent(runner.nodes[1])
+	if r.Tested != 20 || r.Labels != 2 || r.ClosedLoop.Stopped != 1 || open != [2]int{100, 2} || closed != [2]int{99, 1} {
+		t.Errorf("%d of %d were stopped; charges and labels: %v, then %v", r.ClosedLoop.Stopped, r.Tested, open, closed)
 	}
 }

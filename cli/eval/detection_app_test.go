@@ -2,6 +2,7 @@ package eval
 
 import (
 	"fmt"
+	"iter"
 	"math/rand/v2"
 	"reflect"
 	"slices"
@@ -9,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/granary-dev/granary/apps/analyze/backtest"
+	appcli "github.com/granary-dev/granary/cli/app"
 	"github.com/granary-dev/granary/dataset"
 	"github.com/granary-dev/granary/dataset/importer"
 	"github.com/granary-dev/granary/grains/app/plan"
@@ -56,25 +59,40 @@ func readLogins(t *testing.T, schema *dataset.AppSchema, file string) *dataset.S
 	return set
 }
 
-func planApp(t *testing.T, source, file string, protocol FraudProtocol) *AppPlan {
+// appRun is a detection of an app that has its rows.
+type appRun struct {
+	*detection
+	app *appDetector
+}
+
+func loadApp(t *testing.T, source, file string, from time.Time, delay time.Duration) appRun {
 	parsed, err := spec.Parse(source)
 	check(t, err)
-	app, err := NewApp(parsed, nil, "")
+	app, err := newAppDetector(&appcli.File{Spec: parsed}, "")
 	check(t, err)
-	schema := &dataset.AppSchema{}
-	schema.UseDraft(app.Event)
-	p, err := app.Plan(t.Context(), "logins", schema, readLogins(t, schema, file), protocol)
-	check(t, err)
-	return p
+	d, schema := &detection{runner: &runner{period: period{From: from}}, delay: delay}, &dataset.AppSchema{}
+	schema.UseDraft(app.event)
+	app.load(d, "logins", schema, readLogins(t, schema, file))
+	return appRun{d, app}
+}
+
+func (r appRun) measure(t *testing.T) *detection {
+	check(t, r.evaluate(t.Context(), r.app))
+	return r.detection
+}
+
+func (r appRun) backtest(t *testing.T) iter.Seq2[backtest.Result, error] {
+	check(t, r.selectCases(t.Context()))
+	return r.app.backtest(t.Context(), r.detection)
 }
 
 func noProgress(string, int, int) {}
 
 func TestAppDoesNotSeeLabelsEarly(t *testing.T) {
-	p := planApp(t, loginsApp, loginsFile(800), FraudProtocol{LabelDelay: 30 * day})
-	for row, err := range p.backtest(t.Context(), noProgress) {
+	p := loadApp(t, loginsApp, loginsFile(800), time.Time{}, 30*day)
+	for row, err := range p.backtest(t) {
 		check(t, err)
-		if field := row.Values[spec.Index(p.Event.Columns, "bad")]; field != nil || row.Decision.Scores[0].Value != nil {
+		if field := row.Values[spec.Index(p.app.event.Columns, "bad")]; field != nil || row.Decision.Scores[0].Value != nil {
 			t.Fatalf("row %d has the field %v and the decision %v", row.Seq, field, row.Decision)
 		}
 	}
@@ -82,17 +100,8 @@ func TestAppDoesNotSeeLabelsEarly(t *testing.T) {
 
 func TestUnlabelledRowsAreNegativeUnlessUnknown(t *testing.T) {
 	for otherwise, want := range map[string]int{", otherwise: false": 3, "": 3, ", otherwise: unknown": 2} {
-		parsed, err := spec.Parse(strings.Replace(loginsApp, ", otherwise: false", otherwise, 1))
-		check(t, err)
-		app, err := NewApp(parsed, nil, "")
-		check(t, err)
-		schema := &dataset.AppSchema{}
-		schema.UseDraft(app.Event)
-		set := readLogins(t, schema, "at,user,ip,tries,bad\n2024-01-01,a,i,1,1\n2024-01-02,a,i,1,\n2024-01-03,a,i,1,0")
-		p, err := app.Plan(t.Context(), "logins", schema, set, FraudProtocol{Period: Period{From: set.First}})
-		check(t, err)
-		result, err := p.Run(t.Context(), noProgress)
-		check(t, err)
+		const file = "at,user,ip,tries,bad\n2024-01-01,a,i,1,1\n2024-01-02,a,i,1,\n2024-01-03,a,i,1,0"
+		result := loadApp(t, strings.Replace(loginsApp, ", otherwise: false", otherwise, 1), file, epoch, 0).measure(t)
 		if result.Tested != want {
 			t.Errorf("with %q, tested %d rows, want %d", otherwise, result.Tested, want)
 		}
@@ -107,10 +116,8 @@ func TestThresholdsSumTheNamedAmountForEachCurrency(t *testing.T) {
 	for i := range lines[1:] {
 		lines[i+1] += []string{",JPY", ",EUR"}[i%2]
 	}
-	result, err := planApp(t, source, strings.Join(lines, "\n"), FraudProtocol{Period: Period{From: epoch}}).
-		Run(t.Context(), noProgress)
-	check(t, err)
-	table := result.thresholdTable()
+	result := loadApp(t, source, strings.Join(lines, "\n"), epoch, 0).measure(t)
+	table := tableOf(result.report(), "Threshold")
 	first, second := table.Rows[0], table.Rows[1]
 	if fmt.Sprint(table.Header[3:]) != "[Money caught Money refused]" || !strings.HasSuffix(first[3], " EUR") ||
 		!strings.HasSuffix(second[4], " JPY") || result.Thresholds[0].Money[0].SavedCents == 0 {
@@ -120,8 +127,8 @@ func TestThresholdsSumTheNamedAmountForEachCurrency(t *testing.T) {
 
 func TestImportMatchesEvaluation(t *testing.T) {
 	t.Parallel()
-	const imported, rows = 600, 800
-	file, protocol := loginsFile(rows), FraudProtocol{Period: Period{From: epoch}, LabelDelay: 5 * time.Hour}
+	const imported, rows, delay = 600, 800, 5 * time.Hour
+	file := loginsFile(rows)
 	s := testnode.Serve(t, node.ProcessOptions{
 		Options: node.Options{Catalog: testapp.Catalog(importlog.Kind.MustDefine()), Shards: 2}})
 	c, schema := testapp.New(t, s.Conn), &dataset.AppSchema{}
@@ -129,7 +136,7 @@ func TestImportMatchesEvaluation(t *testing.T) {
 	app := c.AwaitBackfill()
 	check(t, schema.Use(app, "login"))
 	input := importer.AppEvents(readLogins(t, schema, loginsFile(imported)), app, schema,
-		dataset.LabelProtocol{Delay: protocol.LabelDelay})
+		dataset.LabelProtocol{Delay: delay})
 	files := []importer.File{{Input: input}}
 	_, reports, err := importer.Merge(t.Context(), files, importer.Options{Conn: s.Conn, Kind: "app/logins", History: true,
 		IDWindow: time.Hour, RetryFor: time.Minute, Timeout: time.Minute, Progress: noProgress})
@@ -137,7 +144,7 @@ func TestImportMatchesEvaluation(t *testing.T) {
 		t.Fatal(reports, err)
 	}
 
-	p, set := planApp(t, loginsApp, file, protocol), readLogins(t, schema, file)
+	p, set := loadApp(t, loginsApp, file, epoch, delay), readLogins(t, schema, file)
 	var events []string
 	for e, err := range set.All() {
 		check(t, err)
@@ -151,7 +158,7 @@ func TestImportMatchesEvaluation(t *testing.T) {
 		return r.Decisions
 	}
 	journaled, compared := decide(events[:imported]), 0
-	for row, err := range p.backtest(t.Context(), noProgress) {
+	for row, err := range p.backtest(t) {
 		check(t, err)
 		// On a busy machine, a read may time out, which the decision then reports.
 		if row.Seq >= imported || len(journaled[row.Seq].Unavailable) > 0 {
@@ -161,7 +168,7 @@ func TestImportMatchesEvaluation(t *testing.T) {
 		for _, v := range journaled[row.Seq].Row.Values {
 			got = append(got, plan.FromProto(v))
 		}
-		if compared++; !reflect.DeepEqual(got, row.Values[len(p.Event.Fields):]) {
+		if compared++; !reflect.DeepEqual(got, row.Values[len(p.app.event.Fields):]) {
 			t.Fatalf("row %d has journaled %v, but was evaluated as %v", row.Seq, got, row.Values)
 		}
 	}
@@ -169,18 +176,15 @@ func TestImportMatchesEvaluation(t *testing.T) {
 		t.Fatal("no decision could read its entities")
 	}
 
-	protocol.From = epoch.Add(imported / 4 * time.Hour)
-	p = planApp(t, loginsApp, file, protocol)
-	evaluated, err := p.Run(t.Context(), noProgress)
-	check(t, err)
-	live, probe := evaluated.set, 0
+	evaluated := loadApp(t, loginsApp, file, epoch.Add(imported/4*time.Hour), delay).measure(t)
+	live, probe := &loop{cases: evaluated.cases}, 0
 	testkit.Eventually(t, "a model", func() bool {
 		probe++
 		return decide([]string{fmt.Sprintf(`{"id":%d,"user":"probe%[1]d"}`, probe)})[0].Scores[0].Value != nil
 	})
 	scores := column(decide(events[imported:]), func(d *appv1.Decision) float64 { return d.Scores[0].GetValue() })
-	_, auc := live.sortByScore(scores).areas(live.unweighted())
-	methods := column(evaluated.Rankings, func(r Ranking) string { return r.Method })
+	auc := live.rank(ranker{score: func(i int) float64 { return scores[i] }}).AUC
+	methods := column(evaluated.Rankings, func(r ordering) string { return r.Method })
 	if want := evaluated.Rankings[0].AUC; want < 0.9 || auc < want-0.15 ||
 		!slices.Equal(methods, []string{"risk", "chance", "events in 24 h"}) {
 		t.Errorf("AUC %v in the cluster and %v in the evaluation, which ranks %q", auc, want, methods)
@@ -197,11 +201,11 @@ func TestEvaluationCountsTheLinesOfEarlierRows(t *testing.T) {
 			`"steps":[{"n":1},{"n":2}]}`+"\n", i, i == 0)
 	}
 	start := time.Date(2024, 1, 1, 0, 0, 0, 0, time.UTC)
-	p := planApp(t, source, file, FraudProtocol{Period: Period{From: start}})
+	p := loadApp(t, source, file, start, 0)
 	var got []any
-	for row, err := range p.backtest(t.Context(), noProgress) {
+	for row, err := range p.backtest(t) {
 		check(t, err)
-		got = append(got, row.Values[spec.Index(p.Event.Columns, "user.steps")], row.Obeyed.Outcome)
+		got = append(got, row.Values[spec.Index(p.app.event.Columns, "user.steps")], row.Obeyed.Outcome)
 	}
 	if want := "[0 allow 3 allow 6 challenge 9 challenge]"; fmt.Sprint(got) != want {
 		t.Errorf("got %v, want %s", got, want)

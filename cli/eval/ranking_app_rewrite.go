@@ -18,7 +18,7 @@ const replayTime = "replay_time"
 const replaySeen, seenItems = "replay_seen", 1000
 
 // rewrite returns the app file with only the chosen variant, and with a time in each replayed event.
-func (a *RankApp) rewrite(source string, includeSeen bool) (string, error) {
+func (a *appRecommender) rewrite(source string, includeSeen bool) (string, error) {
 	var document yaml.Node
 	err := yaml.Unmarshal([]byte(source), &document)
 	if err != nil {
@@ -26,11 +26,11 @@ func (a *RankApp) rewrite(source string, includeSeen bool) (string, error) {
 	}
 	root := document.Content[0]
 	if a.variant.Name != "" {
-		score := member(root, "rank", a.Request.Name, "score")
+		score := member(root, "rank", a.request.Name, "score")
 		*score = *member(score, a.variant.Name)
-		removeMember(member(root, "rank", a.Request.Name), "shares")
+		removeMember(member(root, "rank", a.request.Name), "shares")
 	}
-	for _, e := range []*plan.Event{a.Request, a.Catalog} {
+	for _, e := range []*plan.Event{a.request, a.catalog} {
 		if e != nil && e.EventSpec.Time == "" {
 			member(root, "events", e.Name, "fields", replayTime).SetString("time")
 			member(root, "events", e.Name, "time").SetString(replayTime)
@@ -47,11 +47,11 @@ func (a *RankApp) rewrite(source string, includeSeen bool) (string, error) {
 }
 
 // excludedHistory returns how many of a user's latest items the ranking excludes.
-func (a *RankApp) excludedHistory() (n uint32) {
-	for _, f := range a.features {
-		isHistory := f.Aggregate == appv1.Aggregate_AGGREGATE_LAST && f.Event == a.Event.Name &&
-			f.Field.GetName() == a.Item && f.Where == "" && f.WindowMicros == 0
-		if isHistory && slices.Contains(a.Request.Ranker.Exclude, a.user.Role+"."+f.Name) {
+func (a *appRecommender) excludedHistory() (n uint32) {
+	for _, f := range spec.EntityOf(a.file.Spec, a.user.Role).Features {
+		isHistory := f.Aggregate == appv1.Aggregate_AGGREGATE_LAST && f.Event == a.event.Name &&
+			f.Field.GetName() == a.itemField && f.Where == "" && f.WindowMicros == 0
+		if isHistory && slices.Contains(a.request.Ranker.Exclude, a.user.Role+"."+f.Name) {
 			n = max(n, f.N)
 		}
 	}
@@ -59,13 +59,13 @@ func (a *RankApp) excludedHistory() (n uint32) {
 }
 
 // excludeSeen treats the app like the baselines, which spend no position on an item that cannot be tested.
-func (a *RankApp) excludeSeen(root *yaml.Node) error {
-	feature := map[string]any{"last": a.Event.Name + "." + a.Item, "n": seenItems}
+func (a *appRecommender) excludeSeen(root *yaml.Node) error {
+	feature := map[string]any{"last": a.event.Name + "." + a.itemField, "n": seenItems}
 	if a.user.Role != a.user.Name {
 		feature["as"] = a.user.Role
 	}
 	var exclude []any
-	for _, e := range spec.Exclusions(a.Request.Ranker.RankSpec) {
+	for _, e := range spec.Exclusions(a.request.Ranker.RankSpec) {
 		if e.Seeds == "" {
 			exclude = append(exclude, e.Name)
 		} else {
@@ -74,7 +74,7 @@ func (a *RankApp) excludeSeen(root *yaml.Node) error {
 	}
 	exclude = append(exclude, a.user.Role+"."+replaySeen)
 	return cmp.Or(member(root, "entities", a.user.Name, "features", replaySeen).Encode(feature),
-		member(root, "rank", a.Request.Name, "exclude").Encode(exclude))
+		member(root, "rank", a.request.Name, "exclude").Encode(exclude))
 }
 
 func removeMember(n *yaml.Node, name string) {

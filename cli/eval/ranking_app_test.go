@@ -8,13 +8,12 @@ import (
 	"testing"
 	"time"
 
+	appcli "github.com/granary-dev/granary/cli/app"
 	"github.com/granary-dev/granary/dataset"
 	"github.com/granary-dev/granary/dataset/starter"
 	"github.com/granary-dev/granary/grains/app/spec"
-	"github.com/granary-dev/granary/node"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	"github.com/granary-dev/granary/test/testkit/testapp"
-	"github.com/granary-dev/granary/test/testkit/testnode"
 )
 
 // sequels has ratings that can be predicted only from the row before them.
@@ -35,9 +34,8 @@ func readEvents(t *testing.T, file string, read dataset.Reader[dataset.AppEvent]
 	return set
 }
 
-func measureGenerated(t *testing.T, file, catalog, variant string, from time.Time) *RecommendResult {
-	protocol := RecommendProtocol{MinRating: 4, Period: Period{From: from}}
-	return measureEdited(t, file, catalog, variant, protocol, adding(""))
+func measureGenerated(t *testing.T, file, catalog, variant string, from time.Time) *ranking {
+	return measureEdited(t, file, catalog, variant, from, &ranking{MinRating: 4}, adding(""))
 }
 
 // adding appends lines to the ranking of a generated app.
@@ -45,33 +43,32 @@ func adding(lines string) func(string) string {
 	return func(source string) string { return source + lines }
 }
 
-func measureEdited(t *testing.T, file, catalog, variant string, protocol RecommendProtocol, edit func(string) string,
-) *RecommendResult {
+func measureEdited(t *testing.T, file, catalog, variant string, from time.Time, r *ranking, edit func(string) string,
+) *ranking {
 	draft := starter.NewRecommender(starter.Choices{})
 	rows := readEvents(t, file, draft.Read)
 	if catalog != "" {
 		readEvents(t, catalog, draft.ReadCatalog)
 	}
-	in := RankInput{Source: edit(draft.Source())}
-	parsed, err := spec.Parse(in.Source)
+	source := edit(draft.Source())
+	parsed, err := spec.Parse(source)
 	check(t, err)
-	app, err := NewRankApp(parsed, RankChoices{Variant: variant, Catalog: catalog != ""})
+	app, err := newAppRecommender(&appcli.File{Source: source, Spec: parsed},
+		&appFlags{variant: variant, catalog: catalog})
 	check(t, err)
 	if catalog != "" {
-		schema := &dataset.AppSchema{Warn: func(text string) {
+		warn := func(text string) {
 			if !strings.HasPrefix(text, "repeated keys") { // one catalogue updates a row on purpose
 				t.Error(text)
 			}
-		}}
-		schema.UseDraft(app.CatalogRows)
-		in.Catalog = readEvents(t, catalog, schema.Read)
+		}
+		check(t, app.loadCatalog(warn, func(schema *dataset.AppSchema) (*dataset.Set[dataset.AppEvent], error) {
+			return schema.Read(t.Context(), strings.NewReader(catalog), dataset.Options{})
+		}))
 	}
-	p, err := PlanRecommend(t.Context(), app.Data("<b>.csv", rows, 5), protocol)
-	check(t, err)
-	server := testnode.Serve(t, node.ProcessOptions{Options: node.Options{Catalog: testapp.Catalog(), Shards: 1}})
-	r, err := app.Run(t.Context(), server.Conn, p, in, func(int, int) {})
-	check(t, err)
-	checkPage(t, r.Report())
+	r.runner, r.data = &newTestRunner(t, testapp.Catalog(), period{From: from}).runner, app.source("<b>.csv", rows, 5)
+	check(t, r.evaluate(t.Context(), app))
+	checkPage(t, r.report())
 	if r.App.Variant != cmp.Or(variant, "control") || r.App.Failed > 0 {
 		t.Errorf("%+v", r.App)
 	}
@@ -83,7 +80,7 @@ func TestRankSeesOnlyEarlierRows(t *testing.T) {
 	fresh := r.App.NewItems
 	if r.Replayed != 60 || r.Tested != 12 || r.Rankings[0].RecallAt1 != 1 || r.App.Fallbacks != 0 ||
 		fresh.Tested != 12 || fresh.RecallAt10 != 0 {
-		t.Errorf("%+v", r.Report())
+		t.Errorf("%+v", r.report())
 	}
 }
 
@@ -94,7 +91,7 @@ func TestRankWithCatalog(t *testing.T) {
 	} {
 		r := measureGenerated(t, sequels(4), catalog, "", epoch)
 		if r.Rankings[0].RecallAt10 != want || r.App.NewItems.RecallAt10 != want {
-			t.Errorf("%s: %+v", catalog, r.Report().Tables)
+			t.Errorf("%s: %+v", catalog, r.report().Tables)
 		}
 	}
 }
@@ -104,9 +101,9 @@ func expectSequelIsNewest(t *testing.T, catalog string) {
 	t.Helper()
 	others := regexp.MustCompile(`.*(current: product\.(users|total)|explore:).*\n`)
 	edit := func(source string) string { return others.ReplaceAllString(source, "") }
-	r := measureEdited(t, sequels(1), catalog, "", RecommendProtocol{MinRating: 4, Period: Period{From: epoch}}, edit)
+	r := measureEdited(t, sequels(1), catalog, "", epoch, &ranking{MinRating: 4}, edit)
 	if r.App.NewItems.RecallAt1 != 1 {
-		t.Errorf("%+v", r.Report().Tables)
+		t.Errorf("%+v", r.report().Tables)
 	}
 }
 
@@ -123,14 +120,14 @@ func TestRankTreatsRepeatsLikeTheBaselines(t *testing.T) {
 	for i, row := range strings.Fields("a,jam b,tea b,milk b,tea b,milk b,tea b,jam") {
 		file += fmt.Sprintf("%s,%d\n", row, epoch.Unix()+int64(3600*i))
 	}
-	r := measureEdited(t, file, "", "", RecommendProtocol{}, adding("    shares: {learnt: 0.1}\n"))
+	r := measureEdited(t, file, "", "", time.Time{}, &ranking{}, adding("    shares: {learnt: 0.1}\n"))
 	if r.Tested != 1 || r.UntestedRepeats != 3 || r.Rankings[0].RecallAt1 != 1 {
-		t.Errorf("without repeats: %+v", r.Report())
+		t.Errorf("without repeats: %+v", r.report())
 	}
 	for lines, want := range map[string]float64{"": 1, "    exclude: user.seen\n": 0.25} {
-		r = measureEdited(t, file, "", "", RecommendProtocol{IncludeSeen: true}, adding(lines))
+		r = measureEdited(t, file, "", "", time.Time{}, &ranking{IncludeSeen: true}, adding(lines))
 		if r.Rankings[0].RecallAt10 != want || r.App.HidesRepeats != (lines != "") {
-			t.Errorf("with repeats and %q: %+v", lines, r.Report())
+			t.Errorf("with repeats and %q: %+v", lines, r.report())
 		}
 	}
 }
@@ -147,7 +144,7 @@ func TestJSONCatalogAlsoReadsProduct(t *testing.T) {
 func TestRankLearnsBeforeTheTestPeriod(t *testing.T) {
 	r := measureGenerated(t, sequels(70), "", "learnt", epoch.Add(60*time.Hour))
 	if a := r.App; a.TrainingLists != 60 || a.Fallbacks < 30 || a.Fallbacks > 60 || r.Rankings[0].RecallAt1 != 1 {
-		t.Errorf("%+v, %+v", a, r.Report().Tables)
+		t.Errorf("%+v, %+v", a, r.report().Tables)
 	}
 }
 
