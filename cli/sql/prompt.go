@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/sqlc-dev/meyer/lexer"
+	"github.com/sqlc-dev/meyer/token"
 
 	"github.com/granary-dev/granary/cli"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
@@ -81,38 +83,35 @@ func readStatements(ctx context.Context, editor *lineEditor) ([]string, error) {
 	}
 }
 
-// sqlToken matches quoted text, a comment or one character. Quotes and comments may be unterminated.
-var sqlToken = regexp.MustCompile(`(?s)'[^']*'?|"[^"]*"?|\x60[^\x60]*\x60?|\[[^]]*]?|--[^\n]*|/\*.*?(?:\*/|$)|.`)
-
-func isBlankToken(token string) bool {
-	comment, isBlock := strings.CutPrefix(token, "/*")
-	return strings.TrimSpace(token) == "" || strings.HasPrefix(token, "--") || isBlock && strings.HasSuffix(comment, "*/")
-}
-
 // splitStatements returns the statements that end with a semicolon, and whether that is all of the text.
 func splitStatements(text string) (statements []string, complete bool) {
-	var current strings.Builder
-	for _, token := range sqlToken.FindAllString(text, -1) {
-		if current.Len() == 0 && (token == ";" || isBlankToken(token)) {
-			continue
-		}
-		if current.WriteString(token); token == ";" {
-			statements = append(statements, current.String())
-			current.Reset()
+	tokens, trivia := lexer.LexFile(text)
+	start := -1
+	for _, t := range tokens {
+		switch {
+		case t.Kind == token.SEMI && start >= 0:
+			statements, start = append(statements, text[start:t.End]), -1
+		case t.Kind != token.SEMI && start < 0 && strings.TrimSpace(t.Text(text)) != "": // not a no-break space
+			start = t.Pos
 		}
 	}
-	return statements, current.Len() == 0
+	inComment := slices.ContainsFunc(trivia, func(t token.Token) bool {
+		comment, isBlock := strings.CutPrefix(t.Text(text), "/*")
+		return isBlock && !strings.HasSuffix(comment, "*/")
+	})
+	return statements, start < 0 && !inComment
 }
 
 // singleLine replaces each run of comments and white space outside quotes with a space.
 func singleLine(statement string) string {
 	var line strings.Builder
-	for _, token := range sqlToken.FindAllString(statement, -1) {
-		if !isBlankToken(token) {
-			line.WriteString(token)
-		} else if !strings.HasSuffix(line.String(), " ") {
+	end := 0
+	for _, t := range lexer.Lex(statement) {
+		if t.Pos > end {
 			line.WriteByte(' ')
 		}
+		line.WriteString(t.Text(statement))
+		end = t.End
 	}
 	return strings.TrimSpace(line.String())
 }

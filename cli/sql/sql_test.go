@@ -20,6 +20,8 @@ func TestSplitStatements(t *testing.T) {
 		"a; b ;; -- c":        `["a;" "b ;"] true`,
 		"a 'it''s;' [;] `;`;": "[\"a 'it''s;' [;] `;`;\"] true",
 		"/* ' */ a; b":        `["a;"] false`,
+		"a;\u00a0 /* b */":    `["a;"] true`,
+		"a $b(';) ;":          `["a $b(';) ;"] true`,
 		`a ";`:                `[] false`,
 		"/*/;":                `[] false`,
 	} {

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/ncruces/go-sqlite3"
+	"github.com/sqlc-dev/meyer/lexer"
 
 	"github.com/granary-dev/granary/internal/calendar"
 	"github.com/granary-dev/granary/internal/spelling"
@@ -108,22 +109,21 @@ func (s *Statement) hint(err error, message string) string {
 func tokensAround(statement string, offset int) string {
 	const reach = 3
 	var before, after []string
-	for start := 0; start < len(statement) && len(after) < reach; {
-		match := tokenPattern.FindStringSubmatch(statement[start:])
-		word := strings.ToLower(match[0])
-		if strings.HasPrefix(statement[start:], "::") {
+	for _, t := range lexer.Lex(statement) {
+		word := strings.ToLower(t.Text(statement))
+		if word == "" || len(after) == reach {
+			break
+		}
+		if strings.HasPrefix(statement[t.Pos:], "::") {
 			word = "::"
 		} else if strings.ContainsAny(word[:1], "'\"`[") {
 			word = word[:1]
 		}
-		switch {
-		case match[1] != "":
-		case start < offset:
+		if t.Pos < offset {
 			before = append(before[max(0, len(before)-reach+1):], word)
-		default:
+		} else {
 			after = append(after, word)
 		}
-		start += len(match[0])
 	}
 	return " " + strings.Join(append(before, after...), " ") + " "
 }

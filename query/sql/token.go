@@ -2,16 +2,11 @@ package sql
 
 import (
 	"iter"
-	"regexp"
 	"slices"
 	"strings"
-)
 
-// tokenPattern follows SQLite's tokenizer. The first alternative is white space or a comment.
-var tokenPattern = regexp.MustCompile(`(?s)^(?:([\s\x{FEFF}]+|--[^\n]*|/\*.*?(?:\*/|$))` +
-	`|[xX]?'(?:[^']|'')*'|"(?:[^"]|"")*"|` + "`(?:[^`]|``)*`" + `|\[[^\]]*\]` +
-	`|\.?\d(?:[eE][-+]\d|[\w.])*|[$@:#](?:[\w$[:^ascii:]]|::)+(?:\([^\s)]*\))?|\?\d*|[\w$[:^ascii:]]+` +
-	`|->>?|\|\||<<|>>|[<>=!]=|<>|.)`)
+	"github.com/sqlc-dev/meyer/lexer"
+)
 
 // token is a token of a statement, or a group of them in parentheses or from CASE to END.
 type token struct {
@@ -24,12 +19,10 @@ type token struct {
 // tokenize groups the tokens of a statement that SQLite has accepted.
 func tokenize(statement string) []*token {
 	open := []*token{{}}
-	for end := 0; end < len(statement); {
-		match := tokenPattern.FindStringSubmatch(statement[end:])
-		end += len(match[0])
-		t := &token{text: strings.ToLower(match[0]), start: end - len(match[0]), end: end}
+	for _, lexed := range lexer.Lex(statement) {
+		t := &token{text: strings.ToLower(lexed.Text(statement)), start: lexed.Pos, end: lexed.End}
 		switch group := open[len(open)-1]; {
-		case match[1] != "" || t.text == ";":
+		case t.is(";", ""): // the last token is empty
 		case t.text == ")" && len(open) > 1,
 			t.text == "end" && group.text == "case" && last(group.inner).endsOperand(): // END may name a column
 			group.end, open = t.end, open[:len(open)-1]
