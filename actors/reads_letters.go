@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/entry"
 	"github.com/granary-dev/granary/persistence"
@@ -93,7 +95,8 @@ func (hr *historyReader) letterInLog(l *DeadLetter) error {
 		return f.fail(err)
 	}
 	if l.Seq == 0 || l.Seq > head.Seq {
-		return failf(NotFound, "%s/%s has %s; #%d does not exist", l.Kind, l.Key, recordCount(head.Seq), l.Seq)
+		return failf(NotFound, "%s/%s has %s; #%d does not exist", l.Kind, l.Key,
+			english.Plural(int(head.Seq), "record", ""), l.Seq)
 	}
 	_, above, err := hr.index.Snapshots.BySeq(grain, l.Seq)
 	if err != nil {

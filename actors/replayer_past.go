@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/cespare/xxhash/v2"
+	"github.com/dustin/go-humanize/english"
 
 	"github.com/granary-dev/granary/internal/entry"
 	"github.com/granary-dev/granary/persistence"
@@ -28,14 +29,6 @@ type past struct {
 	inLog    uint64 // the first seq above the floor
 	gap      bool   // the walk needs a record of an abandoned segment
 	visited  int    // entries
-}
-
-// recordCount is a number of records in words.
-func recordCount(n uint64) string {
-	if n == 1 {
-		return "1 record"
-	}
-	return fmt.Sprintf("%d records", n)
 }
 
 // getPast computes a past state without the archive.
@@ -60,7 +53,7 @@ func (rp *replayer) collectPast(g *Get) (*past, *persistence.ArchivedGrain, erro
 	}
 	if g.AtSeq > head.Seq {
 		return nil, nil, failf(OutOfRange, "%s/%s has %s; seq %d does not exist", g.Kind.Name, g.Key,
-			recordCount(head.Seq), g.AtSeq)
+			english.Plural(int(head.Seq), "record", ""), g.AtSeq)
 	}
 	p := &past{get: g, next: cmp.Or(g.AtSeq, head.Seq), complete: head.Seq == 0, oldest: head.Seq + 1}
 	p.moment = persistence.Moment{Seq: p.next, Time: math.MaxInt64}

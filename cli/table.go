@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"unicode/utf8"
 
+	"github.com/clipperhouse/displaywidth"
 	"google.golang.org/grpc/codes"
 
 	"github.com/granary-dev/granary/internal/paging"
@@ -14,6 +14,8 @@ import (
 
 // Table prints rows in columns. Long lists are printed in parts, so that memory stays bounded: the columns of a later
 // part are at least as wide as those of an earlier one.
+//
+// text/tabwriter cannot replace it: that misaligns wide characters, and aligns all columns to the same side.
 type Table struct {
 	app    *App
 	out    io.Writer
@@ -80,7 +82,7 @@ func (t *Table) Row(cells ...string) error {
 
 func (t *Table) measure(cells []string) {
 	for i, cell := range cells {
-		t.widths[i] = max(t.widths[i], utf8.RuneCountInString(cell))
+		t.widths[i] = max(t.widths[i], displaywidth.String(cell))
 	}
 }
 
@@ -129,7 +131,7 @@ func (t *Table) line(cells []string) string {
 		if t.hidden[i] {
 			continue
 		}
-		gap := strings.Repeat(" ", t.widths[i]-utf8.RuneCountInString(cell))
+		gap := strings.Repeat(" ", t.widths[i]-displaywidth.String(cell))
 		if t.right[i] {
 			b.WriteString(gap + cell)
 		} else {

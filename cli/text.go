@@ -10,6 +10,8 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 )
@@ -51,20 +53,11 @@ func JSONTime(t *timestamppb.Timestamp) string {
 }
 
 // Count is a number for people: 1,754,155.
-func Count[N ~int | ~int64 | ~uint32 | ~uint64](n N) string {
-	text := strconv.FormatUint(uint64(max(n, 0)), 10)
-	for i := len(text) - 3; i > 0; i -= 3 {
-		text = text[:i] + "," + text[i:]
-	}
-	return text
-}
+func Count[N ~int | ~int64 | ~uint32 | ~uint64](n N) string { return humanize.Comma(int64(max(n, 0))) }
 
 // Plural is a number with its noun: "1 event", "1,200 events".
 func Plural[N ~int | ~int64 | ~uint32 | ~uint64](n N, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return Count(n) + " " + noun + "s"
+	return english.Plural(int(max(n, 0)), noun, noun+"s")
 }
 
 // Clip shortens text for a table.

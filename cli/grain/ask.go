@@ -103,21 +103,13 @@ func readPayload(a *cli.App, cmd *cobra.Command, args []string) (*structpb.Struc
 	}
 	out := &structpb.Struct{}
 	if err := out.UnmarshalJSON(text); err != nil {
-		shown := cli.ShellQuote(cli.Plain(clipText(string(text))))
+		shown := cli.ShellQuote(cli.Plain(cli.Clip(string(text), 61)))
 		if !json.Valid(text) {
 			return nil, cli.Usage(cmd, "%s: %s is not valid JSON", cmd.CommandPath(), shown)
 		}
 		return nil, cli.Usage(cmd, "%s: %s is not a JSON object", cmd.CommandPath(), shown)
 	}
 	return out, nil
-}
-
-func clipText(s string) string {
-	const most = 60
-	if r := []rune(s); len(r) > most {
-		return string(r[:most]) + "…"
-	}
-	return s
 }
 
 // askJSON is the form of a reply under -o json.

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -177,17 +176,18 @@ func listCertificates(a *cli.App, dir string) error {
 	if a.JSON() {
 		return a.PrintJSON(map[string]any{"certificates": all})
 	}
-	w := tabwriter.NewWriter(a.Out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "FILE\tTYPE\tNAME\tEXPIRES\tHOSTS OR ROLES")
+	t := a.NewTable("FILE", "TYPE", "NAME", "EXPIRES", "HOSTS OR ROLES")
 	for _, c := range all {
 		expires := c.Expires.Format(time.DateOnly)
 		if time.Now().After(c.Expires) {
 			expires += " (expired)"
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", cli.Plain(c.File), c.Type, cli.Plain(c.Name), expires,
-			cli.Plain(strings.Join(slices.Concat(c.Hosts, c.Roles), " ")))
+		err := t.Row(c.File, c.Type, c.Name, expires, strings.Join(slices.Concat(c.Hosts, c.Roles), " "))
+		if err != nil {
+			return err
+		}
 	}
-	return w.Flush()
+	return t.Flush()
 }
 
 func readCertificates(dir string) (all []certificateJSON, err error) {

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
+
 	metav1 "github.com/granary-dev/granary/proto/granary/meta/v1"
 )
 
@@ -660,11 +662,6 @@ func (p *planner) decisions() []Decision {
 	return ds
 }
 
-func counted(n int, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
-}
+func counted(n int, noun string) string { return english.Plural(n, noun, "") }
 
 func sortedKeys[V any](m map[uint64]V) []uint64 { return slices.Sorted(maps.Keys(m)) }

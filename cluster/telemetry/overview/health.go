@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/granary-dev/granary/persistence"
 )
 
@@ -236,12 +238,7 @@ func (v *View) drains() (all []string) {
 	return all
 }
 
-func counted(n int, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
-}
+func counted(n int, noun string) string { return english.Plural(n, noun, "") }
 
 // survival says what the loss of a node would mean.
 func (h *Health) survival(nodes int) string {
@@ -285,12 +282,7 @@ func which(n int, several, single string) string {
 	return several
 }
 
-func shards(n int) string {
-	if n == 1 {
-		return "1 shard"
-	}
-	return strconv.Itoa(n) + " shards"
-}
+func shards(n int) string { return counted(n, "shard") }
 
 func one(is bool) uint8 {
 	if is {
