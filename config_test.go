@@ -1,7 +1,9 @@
 package granary
 
 import (
+	"cmp"
 	"flag"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -23,7 +25,7 @@ func configLimits() (all []config.Limit) {
 // TestSampleConfiguration: docs/granary.yaml has every key, and changes nothing.
 func TestSampleConfiguration(t *testing.T) {
 	const path = "docs/granary.yaml"
-	want := config.Sample(configLimits())
+	want := sample(configLimits())
 	if *rewrite {
 		if err := os.WriteFile(path, []byte(want), 0o600); err != nil {
 			t.Fatal(err)
@@ -76,7 +78,7 @@ func TestConfigurationTable(t *testing.T) {
 	if !ok || !closed {
 		t.Fatalf("%s has no place for the keys", path)
 	}
-	want := config.Table()
+	want := keyTable()
 	if *rewrite {
 		if err := os.WriteFile(path, []byte(before+begin+want+end+behind), 0o600); err != nil {
 			t.Fatal(err)
@@ -86,4 +88,78 @@ func TestConfigurationTable(t *testing.T) {
 	if table != want {
 		t.Errorf("the keys in %s are not those there are; run: go test . -run Configuration -rewrite", path)
 	}
+}
+
+// sample is a file with every key at its default, and what each is.
+func sample(limits []config.Limit) string {
+	var b strings.Builder
+	b.WriteString(`# Node configuration: granary start --config granary.yaml
+#
+# Every key is shown with its default; only data_dir is required. Flags override environment variables
+# (GRANARY_LISTEN_API, GRANARY_LIMITS_CONNECTIONS), which override this file.
+# Add --print-config to see the effective values and their sources.
+`)
+	section := ""
+	for _, k := range config.Keys() {
+		in, name, nested := strings.Cut(k.Name, ".")
+		indent := ""
+		if nested {
+			indent = "  "
+		} else {
+			in, name = "", k.Name
+		}
+		b.WriteString("\n")
+		if in != "" && in != section {
+			b.WriteString(in + ":\n")
+		}
+		section = in
+		for _, line := range wrapped(k.Doc, 100) {
+			b.WriteString(indent + "# " + line + "\n")
+		}
+		if k.Name != "limits" {
+			empty := `""`
+			if k.Name == "join" {
+				empty = "[]"
+			}
+			b.WriteString(indent + name + ": " + cmp.Or(k.Value.String(), empty) + "\n")
+			continue
+		}
+		b.WriteString("limits:\n")
+		for _, l := range limits {
+			fmt.Fprintf(&b, "  %s: %s # %s\n", l.Name, l.Default, l.Doc)
+		}
+	}
+	return b.String()
+}
+
+// keyTable is all keys as a table in Markdown.
+func keyTable() string {
+	var b strings.Builder
+	b.WriteString("| Key | Flag | Default | Description |\n|---|---|---|---|\n")
+	for _, k := range config.Keys() {
+		name, value := k.Name, "`"+k.Value.String()+"`"
+		if k.Value.String() == "" {
+			value = "–"
+		}
+		if name == "limits" {
+			name = "limits.NAME"
+		}
+		fmt.Fprintf(&b, "| `%s` | `--%s` | %s | %s |\n", name, k.Flag, value, k.Doc)
+	}
+	return b.String()
+}
+
+// wrapped breaks a text into lines.
+func wrapped(text string, width int) (lines []string) {
+	line := ""
+	for word := range strings.FieldsSeq(text) {
+		if line != "" && len(line)+1+len(word) > width {
+			lines, line = append(lines, line), ""
+		}
+		if line != "" {
+			line += " "
+		}
+		line += word
+	}
+	return append(lines, line)
 }

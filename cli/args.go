@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
 
-	"github.com/granary-dev/granary/cli/nearest"
+	"github.com/granary-dev/granary/internal/spelling"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -33,7 +33,7 @@ func NoSubcommand(cmd *cobra.Command, args []string) error {
 		return nil
 	}
 	f := Usage(cmd, "%s: unknown command %q", cmd.CommandPath(), args[0])
-	if name := nearest.Name(args[0], SubcommandWords(cmd)); name != "" {
+	if name := spelling.Nearest(args[0], SubcommandWords(cmd)); name != "" {
 		f.Next = "did you mean: " + cmd.CommandPath() + " " + name
 	}
 	return f

@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/granary-dev/granary/cli"
-	"github.com/granary-dev/granary/cli/nearest"
 	"github.com/granary-dev/granary/internal/excerpt"
+	"github.com/granary-dev/granary/internal/spelling"
 )
 
 // unknownCommand reports a mistyped command. Cobra parses flags first, and would blame one of them or show the help.
@@ -48,7 +48,7 @@ func flagFailure(cmd *cobra.Command, err error) error {
 	if errors.As(err, &unknown) {
 		var names []string
 		cmd.Flags().VisitAll(func(flag *pflag.Flag) { names = append(names, flag.Name) })
-		if name := nearest.Name(unknown.GetSpecifiedName(), names); name != "" {
+		if name := spelling.Nearest(unknown.GetSpecifiedName(), names); name != "" {
 			f.Next = "did you mean --" + name + "? See " + f.Next
 		}
 	}

@@ -1,20 +1,15 @@
-// Package config is the configuration of a node: its keys, their defaults, and how they come together from flags, the
-// environment, a file and the defaults.
+// Package config merges a node's configuration from flags, the environment, a file and the defaults, checks it and
+// prints it. [Keys] lists what can be set.
 //
-// Here live the keys with what they mean ([Keys]), the reading of each source with errors that name file and line, the
-// rules that hold between values ([Effective.Check]), and the forms in which all of it is printed. Here never lives what a
-// node does with a value, and nothing is opened here but the file itself, keys and certificates.
-//
-// Invariant: a value that was written somewhere is either in force or was refused with its place; none is dropped in
-// silence.
+// Invariant: a value is in force, overridden, or refused with its origin. None is dropped silently.
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
 	"math/bits"
 	"runtime"
-	"slices"
 	"strings"
 	"time"
 
@@ -69,12 +64,28 @@ type Config struct {
 // Addresses of a node, each HOST:PORT: of clients, of other nodes, and of gossip.
 type Addresses struct{ API, Peer, Gossip string }
 
+// Storage tunes the store. Zero values follow the machine.
+type Storage struct {
+	CacheSize      int64
+	MaxCompactions int
+}
+
+// Archive says where and when history is sealed.
+type Archive struct {
+	URL                                    string
+	SealSize                               int64
+	SealAge, RetentionInterval, EraseDelay time.Duration
+}
+
 const (
 	// manyNodes is how many nodes must be expected for a cluster to begin with more shards than one node does.
 	manyNodes = 3
 	maxShards = 1 << 16
 	// leastTurnLimit: below it a busy processor would be taken for a handler that hangs.
 	leastTurnLimit = 10 * time.Millisecond
+	// leastStaleness outlasts an ordinary election.
+	leastStaleness = 5 * time.Second
+	tlsRequire     = "require"
 )
 
 // Bounds of the number of shards that a cluster of several nodes begins with.
@@ -93,11 +104,15 @@ func clusterShards(cores, nodes int) int {
 // Default is the configuration of a node that nothing is set of.
 func Default() Config {
 	return Config{
-		ClusterName:       "granary",
-		Listen:            Addresses{API: "127.0.0.1:7080", Peer: "127.0.0.1:7081", Gossip: "127.0.0.1:7082"},
-		TLSMode:           tlsRequire,
-		Auth:              defaultAuth,
-		Archive:           defaultArchive,
+		ClusterName: "granary",
+		Listen:      Addresses{API: "127.0.0.1:7080", Peer: "127.0.0.1:7081", Gossip: "127.0.0.1:7082"},
+		TLSMode:     tlsRequire,
+		Auth: auth.Options{
+			MaxStaleness: auth.DefaultMaxStaleness,
+			OIDC:         auth.OIDC{RolesClaim: auth.DefaultRolesClaim, ConsoleScopes: auth.DefaultConsoleScopes},
+		},
+		Archive: Archive{SealSize: 64 << 20, SealAge: time.Hour, RetentionInterval: 10 * time.Minute,
+			EraseDelay: time.Hour},
 		ReplicationFactor: 3,
 		NodesPerHost:      1,
 		MaxStateSize:      64 << 20,
@@ -126,15 +141,10 @@ type Effective struct {
 }
 
 // Origin of a key's value; of a limit by "limits.NAME".
-func (e *Effective) Origin(key string) Origin {
-	if o, ok := e.origins[key]; ok {
-		return o
-	}
-	return byDefault
-}
+func (e *Effective) Origin(key string) Origin { return cmp.Or(e.origins[key], byDefault) }
 
 // SetsReplicationFactor reports whether the replication factor is more than a default.
-func (e *Effective) SetsReplicationFactor() bool { return e.Origin(keyFactor) != byDefault }
+func (e *Effective) SetsReplicationFactor() bool { return e.Origin("replication_factor") != byDefault }
 
 // SetsShards reports whether the number of shards is more than a default.
 func (e *Effective) SetsShards() bool { return e.Origin(keyShards) != byDefault }
@@ -145,49 +155,31 @@ type Limit struct {
 	Name, Default, Doc string
 }
 
-// Problem is one thing that is wrong with a configuration.
-type Problem struct {
-	// Where is the origin of the value, for example "granary.yaml:7". Empty if the fault is that a value is missing.
-	Where Origin
-	// Key that is concerned; empty if it is the file as a whole.
-	Key string
-	// What is wrong, in words that go on behind "KEY: ".
-	What string
-}
+// Problems are the faults of a configuration, each after its origin and key.
+type Problems []string
 
-func (p Problem) String() string {
-	where := string(p.Where)
-	switch {
-	case p.Where == byDefault || p.Where == "":
-		where = p.Key
-	case strings.HasPrefix(where, "--") || strings.HasPrefix(where, variablePrefix):
-	case p.Key != "":
-		where += ": " + p.Key
-	}
-	return where + ": " + p.What
-}
+func (p Problems) Error() string { return strings.Join(p, "\n") }
 
-// Problems are all that is wrong, in the order in which it was met.
-type Problems []Problem
+const (
+	// maxProblems shortens the list for a file that is not a configuration.
+	maxProblems = 20
+	// maxProblem bounds a description, which may quote a value.
+	maxProblem = 400
+)
 
-func (p Problems) Error() string {
-	lines := make([]string, len(p))
-	for i := range p {
-		lines[i] = p[i].String()
-	}
-	return strings.Join(lines, "\n")
-}
-
-// maxProblem bounds the description of a problem, which may quote a value.
-const maxProblem = 400
-
-// add notes that the value of a key is wrong.
+// add notes a problem. The key is empty if a whole source is at fault.
 func (p *Problems) add(where Origin, key, format string, args ...any) {
-	message := excerpt.Redact(fmt.Sprintf(format, args...))
-	*p = append(*p, Problem{where, rejectedValue(key), excerpt.Message(message, maxProblem)})
-}
-
-// about returns those whose key is one of these or below.
-func (p Problems) about(key string) bool {
-	return slices.ContainsFunc(p, func(q Problem) bool { return q.Key == key || strings.HasPrefix(q.Key, key+".") })
+	var parts []string
+	if where != byDefault {
+		parts = append(parts, string(where))
+	}
+	namesKey := strings.HasPrefix(string(where), variablePrefix) ||
+		strings.HasPrefix(string(where), "--") && !strings.HasPrefix(key, keyLimits+".")
+	if key != "" && !namesKey {
+		parts = append(parts, rejectedValue(key))
+	}
+	parts = append(parts, excerpt.Message(excerpt.Redact(fmt.Sprintf(format, args...)), maxProblem))
+	if len(*p) < maxProblems {
+		*p = append(*p, strings.Join(parts, ": "))
+	}
 }

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -108,23 +109,26 @@ func TestScripts(t *testing.T) {
 // TestEveryFieldHasAKey sets each key to another value than its default and sees to it that all of the struct has changed.
 func TestEveryFieldHasAKey(t *testing.T) {
 	c := Default()
-	values := map[string]string{"number": "5", "size": "1GiB", "duration": "7s", "level": "error",
-		"HOST:PORT": "[::1]:9", "HOST:PORT,…": "a:1,b:2",
-		"NAME=VALUE": "connections=3", "name": "n", "string": "s", "URL": "https://h", "fraction": "0.5"}
+	values := map[string]string{"number": "5", "size": "200MiB", "duration": "7s", "level": "error",
+		"HOST:PORT": "[::1]:9", "string": "s", "URL": "https://h", "fraction": "0.5"}
+	byKey := map[string]string{"tls_mode": "prefer", "log.format": "json", "tuning.commit_delay": "1ms",
+		"tuning.batch_size": "32KiB"}
 	for _, k := range Keys() {
-		v := k.value(&c)
-		text := values[v.Type()]
-		if c, ok := v.(choice); ok {
-			text = c.words[1]
+		if k.Doc == "" || k.Usage == "" || !strings.HasSuffix(k.Doc, ".") {
+			t.Errorf("%s is not described", k.Name)
+		}
+	}
+	for _, k := range c.keysWith(testLimits) {
+		v := k.Value
+		text := cmp.Or(byKey[k.Name], values[v.Type()])
+		if v.Type() == "names" {
+			text = "a,b"
 		}
 		if v.Type() == "bool" {
 			text = map[string]string{"true": "false", "false": "true"}[v.String()]
 		}
 		if err := v.Set(text); err != nil || v.String() != text {
 			t.Errorf("%s: %q is %q, %v", k.Name, text, v.String(), err)
-		}
-		if k.Doc == "" || k.Usage == "" || !strings.HasSuffix(k.Doc, ".") {
-			t.Errorf("%s is not described", k.Name)
 		}
 	}
 	was, is := reflect.ValueOf(Default()), reflect.ValueOf(c)
@@ -177,6 +181,7 @@ func TestWhatIsPrintedIsReadAgain(t *testing.T) {
 		if again, err = Load(Sources{File: writeFile(w.t, w.dir, text), Limits: testLimits}); err != nil {
 			t.Fatalf("%v\n%s", err, text)
 		}
+		e.Limits = nil
 		if got, want := values(again), values(e); !reflect.DeepEqual(got, want) {
 			t.Fatalf("what differs alone: got %v\nwant %v\n%s", got, want, text)
 		}
@@ -242,13 +247,13 @@ func TestGossipKey(t *testing.T) {
 
 func TestSizes(t *testing.T) {
 	var n int64
-	b := Size{&n}
+	b := size(&n)
 	for text, want := range map[string]int64{"1B": 1, "64KiB": 64 << 10, "256MiB": 256 << 20, "1GiB": 1 << 30, "3 MiB": 3 << 20} {
 		if err := b.Set(text); err != nil || n != want {
 			t.Errorf("%s: %d, %v", text, n, err)
 		}
 	}
-	for _, text := range []string{"", "256", "256MB", "-1MiB", "0GiB", "99999999999GiB", "MiB"} {
+	for _, text := range []string{"", "256", "256MB", "1,5GiB", "1iB", "-1MiB", "0GiB", "99999999999GiB", "MiB"} {
 		if err := b.Set(text); err == nil {
 			t.Errorf("%q became %d", text, n)
 		}

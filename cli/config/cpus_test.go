@@ -6,7 +6,7 @@ func TestCPUs(t *testing.T) {
 	const invalid = ""
 	for text, want := range map[string]string{"2": "2", "0.5": "0.5", "1500m": "1.5", "auto": "auto", "0": "auto",
 		"-1": invalid, "NaN": invalid, "Inf": invalid, "0.1m": invalid, "m": invalid, "2Gi": invalid} {
-		v := cpus{new(float64)}
+		v := zeroIs("auto", cpus(new(float64)))
 		got := invalid
 		if v.Set(text) == nil {
 			got = v.String()

@@ -6,12 +6,23 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 
 	"github.com/granary-dev/granary/cluster/network/membership"
+	"github.com/granary-dev/granary/internal/certs"
 )
 
 // keyBytes is how long a gossip key is: that of AES-256.
 const keyBytes = 32
+
+// GossipKeyPath returns gossip_key_file, else the gossip key in certs_dir, else "".
+func (c *Config) GossipKeyPath() string {
+	path := filepath.Join(c.CertsDir, certs.GossipKey)
+	if c.GossipKeyFile == "" && c.CertsDir != "" && certs.Exists(path) {
+		return path
+	}
+	return c.GossipKeyFile
+}
 
 // ReadKey returns the first key of a gossip key file, which has the base64 of 32 bytes on each line.
 func ReadKey(path string) ([]byte, error) {

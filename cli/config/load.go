@@ -3,16 +3,20 @@ package config
 import (
 	"cmp"
 	"errors"
+	"maps"
 	"regexp"
+	"slices"
 	"strings"
 
-	"github.com/knadh/koanf/maps"
+	"github.com/knadh/koanf/providers/confmap"
+	"github.com/knadh/koanf/providers/env/v2"
+	"github.com/knadh/koanf/providers/posflag"
 	"github.com/knadh/koanf/v2"
 	"github.com/spf13/pflag"
 
-	"github.com/granary-dev/granary/cli/nearest"
 	"github.com/granary-dev/granary/internal/excerpt"
 	"github.com/granary-dev/granary/internal/resources"
+	"github.com/granary-dev/granary/internal/spelling"
 )
 
 // Form says what a configuration is for.
@@ -43,109 +47,104 @@ type Sources struct {
 	Cores int
 }
 
-// Load puts a configuration together. Its error is a [Problems], with all that is wrong as far as it can be told.
+// written is a value as its source has it.
+type written struct {
+	Text   string
+	Origin Origin
+}
+
+// loader finds the keys that the sources set.
+type loader struct {
+	Sources
+	keys     map[string]Key
+	sections []string
+	// variables has the names of the keys by their variables.
+	variables map[string]string
+	problems  Problems
+}
+
+// Load merges and checks a configuration. Its error is a [Problems].
 func Load(s Sources) (*Effective, error) {
 	e := &Effective{Config: Default(), origins: map[string]Origin{}, limits: s.Limits, form: s.Form}
-	k := koanf.New(".")
-	var problems Problems
-	// from the weakest source to the strongest; koanf lets a later one win, key by key
-	for _, l := range []*layer{s.file(&problems), s.environment(&problems), s.flags()} {
-		if err := k.Load(l, nil); err != nil {
-			return nil, err
-		}
-		for key, where := range l.origins {
-			e.origins[key] = where
+	l := &loader{Sources: s, keys: map[string]Key{}, variables: variables(s.Limits)}
+	for _, key := range e.keysWith(s.Limits) {
+		l.keys[key.Name] = key
+		if section, _, nested := strings.Cut(key.Name, "."); nested {
+			l.sections = append(l.sections, section)
 		}
 	}
-	for _, key := range Keys() {
-		if !k.Exists(key.Name) || problems.about(key.Name) {
-			continue
+	merged := koanf.New(".")
+	environ := env.Opt{Prefix: variablePrefix, TransformFunc: l.variable,
+		EnvironFunc: func() []string { return s.Environ }}
+	err := errors.Join(
+		merged.Load(confmap.Provider(l.file(), "."), nil),
+		merged.Load(env.Provider(".", environ), nil),
+		merged.Load(posflag.ProviderWithFlag(cmp.Or(s.Flags, &pflag.FlagSet{}), ".", nil, l.flag), nil))
+	if err != nil {
+		return nil, err
+	}
+	for _, key := range e.keysWith(s.Limits) {
+		if w, isSet := merged.Get(key.Name).(written); isSet {
+			e.origins[key.Name] = w.Origin
+			if err := key.Value.Set(w.Text); err != nil {
+				l.problems.add(w.Origin, key.Name, "%q: %v", rejectedValue(w.Text), err)
+			}
 		}
-		e.set(key, k.Get(key.Name), &problems)
 	}
 	if e.Shards == 0 && e.BootstrapExpect >= manyNodes {
 		machine := resources.Limits{CPUs: cmp.Or(float64(s.Cores), resources.Current().CPUs)}
 		e.Shards = clusterShards(machine.WithCPUs(e.CPUs).Cores(), e.BootstrapExpect)
 		delete(e.origins, keyShards)
 	}
-	if len(problems) > 0 {
-		return nil, problems
+	if len(l.problems) == 0 {
+		e.check(s, &l.problems)
 	}
-	e.check(s, &problems)
-	if len(problems) > 0 {
-		return nil, problems
+	if len(l.problems) > 0 {
+		return nil, l.problems
 	}
 	return e, nil
-}
-
-// set sets a value of which koanf says which source won.
-func (e *Effective) set(key Key, value any, problems *Problems) {
-	v := key.value(&e.Config)
-	switch value := value.(type) {
-	case string:
-		if err := v.Set(value); err != nil {
-			problems.add(e.Origin(key.Name), key.Name, "%q: %v", rejectedValue(value), err)
-		}
-	case []string:
-		e.Join = nil
-		for _, one := range value {
-			if err := v.Set(one); err != nil {
-				problems.add(e.Origin(key.Name), key.Name, "%q: %v", rejectedValue(one), err)
-			}
-		}
-	case map[string]any:
-		e.Limits = map[string]string{}
-		for name, of := range value {
-			e.Limits[name], _ = of.(string) // nothing else is put in
-		}
-	}
 }
 
 // rejectedValue returns what an error may quote of a value.
 func rejectedValue(text string) string { return excerpt.Of(excerpt.RedactValue(text)) }
 
-// layer is one source: values by key (a text, or a list of them), and where each was written. It is a koanf.Provider.
-type layer struct {
-	values  map[string]any
-	origins map[string]Origin
-}
-
-func newLayer() *layer { return &layer{values: map[string]any{}, origins: map[string]Origin{}} }
-
-func (l *layer) put(key string, value any, where Origin) {
-	l.values[key], l.origins[key] = value, where
-}
-
-// Read is part of koanf.Provider.
-func (l *layer) Read() (map[string]any, error) { return maps.Unflatten(l.values, "."), nil }
-
-// ReadBytes is part of koanf.Provider.
-func (l *layer) ReadBytes() ([]byte, error) { return nil, errors.New("a layer has no bytes") }
-
-// flags are the layer of the flags that were given. They were checked one by one when they were read.
-func (s *Sources) flags() *layer {
-	l := newLayer()
-	if s.Flags == nil {
-		return l
+// known reports whether a key exists, and adds a problem if not.
+func (l *loader) known(name string, where Origin) bool {
+	if _, ok := l.keys[name]; ok {
+		return true
 	}
-	for _, k := range Keys() {
-		f := s.Flags.Lookup(k.Flag)
-		if f == nil || !f.Changed {
-			continue
-		}
-		where := Origin("--" + k.Flag)
-		switch v := f.Value.(type) {
-		case addresses:
-			l.put(k.Name, *v.to, where)
-		case limits:
-			for name, value := range *v.to {
-				l.put(keyLimits+"."+name, value, where)
+	names := append(slices.Sorted(maps.Keys(l.keys)), l.sections...)
+	lastWord := name[strings.LastIndex(name, ".")+1:] // it may be in the wrong section
+	if meant := cmp.Or(spelling.Nearest(name, names), spelling.Closest(lastWord, names)); meant != "" {
+		l.problems.add(where, name, "unknown key; did you mean %s?", meant)
+	} else {
+		l.problems.add(where, name, "unknown key; docs/granary.yaml lists all keys")
+	}
+	return false
+}
+
+// flag returns the key and value that a flag sets, if any.
+func (l *loader) flag(f *pflag.Flag) (name string, _ any) {
+	if !f.Changed || len(f.Annotations[keyAnnotation]) == 0 {
+		return "", nil
+	}
+	name, where := f.Annotations[keyAnnotation][0], Origin("--"+f.Name)
+	repeated, isRepeated := f.Value.(pflag.SliceValue)
+	switch {
+	case name == keyLimits:
+		limits := map[string]any{}
+		for _, pair := range repeated.GetSlice() {
+			if limit, text, ok := strings.Cut(pair, "="); !ok {
+				l.problems.add(where, name, "%q: want NAME=VALUE", rejectedValue(pair))
+			} else if l.known(keyLimits+"."+limit, where) {
+				limits[limit] = written{text, where}
 			}
-		default:
-			l.put(k.Name, f.Value.String(), where)
 		}
+		return name, limits
+	case isRepeated:
+		return name, written{strings.Join(repeated.GetSlice(), ","), where}
 	}
-	return l
+	return name, written{f.Value.String(), where}
 }
 
 // isServiceLink matches the NAME=VALUE pairs that Kubernetes injects for every service in the pod's namespace.
@@ -155,67 +154,36 @@ var isServiceLink = regexp.MustCompile(
 // isForClients matches the variables of client commands, which often share a node's environment.
 var isForClients = regexp.MustCompile(`^GRANARY_(TARGET|TLS|TOKEN|(TOKEN|CA|CERT|KEY)_FILE)=`).MatchString
 
-// environment is the layer of the variables.
-func (s *Sources) environment(problems *Problems) *layer {
-	l := newLayer()
-	names := variables(s.Limits)
+// variable returns the key and value that a variable sets, if any.
+func (l *loader) variable(variable, text string) (name string, _ any) {
+	if name, ok := l.variables[variable]; ok {
+		return name, written{text, Origin(variable)}
+	}
 	var known []string
-	for variable := range names {
-		known = append(known, strings.TrimPrefix(variable, variablePrefix))
+	for _, v := range slices.Sorted(maps.Keys(l.variables)) {
+		known = append(known, strings.TrimPrefix(v, variablePrefix))
 	}
-	for _, pair := range s.Environ {
-		variable, value, _ := strings.Cut(pair, "=")
-		rest, ours := strings.CutPrefix(variable, variablePrefix)
-		if !ours {
-			continue
-		}
-		where := Origin(variable)
-		key, ok := names[variable]
-		switch near := nearest.Name(rest, known); {
-		case ok && key == keyJoin:
-			l.put(key, split(value), where)
-		case ok:
-			l.put(key, value, where)
-		case near != "" && !isServiceLink(pair) && !isForClients(pair): // anything else belongs to another program
-			problems.add(where, "", "unknown variable; did you mean %s?", variablePrefix+near)
-		}
+	meant := spelling.Nearest(strings.TrimPrefix(variable, variablePrefix), known)
+	if pair := variable + "=" + text; meant != "" && !isServiceLink(pair) && !isForClients(pair) {
+		l.problems.add(Origin(variable), "", "unknown variable; did you mean %s?", variablePrefix+meant)
 	}
-	return l
+	return "", nil // it belongs to another program
 }
 
-// split is a list that is written with commas.
-func split(text string) (list []string) {
-	list = []string{}
-	for one := range strings.SplitSeq(text, ",") {
-		if one = strings.TrimSpace(one); one != "" {
-			list = append(list, one)
-		}
-	}
-	return list
-}
-
-// variables are the names of keys by their variables.
+// variables returns the names of the keys by their variables.
 func variables(limits []Limit) map[string]string {
-	names := map[string]string{}
-	for _, k := range Keys() {
-		if k.Name != keyLimits {
-			names[k.Variable()] = k.Name
-		}
-	}
-	for _, limit := range limits {
-		names[variableOf(keyLimits+"."+limit.Name)] = keyLimits + "." + limit.Name
+	names, underscores := map[string]string{}, strings.NewReplacer(".", "_", "-", "_")
+	for _, k := range new(Config).keysWith(limits) {
+		names[variablePrefix+strings.ToUpper(underscores.Replace(k.Name))] = k.Name
 	}
 	return names
 }
 
 // Without is an environment without the variables that set something, for processes that are configured otherwise.
-func Without(environ []string, limits []Limit) (rest []string) {
+func Without(environ []string, limits []Limit) []string {
 	names := variables(limits)
-	for _, pair := range environ {
+	return slices.DeleteFunc(slices.Clone(environ), func(pair string) bool {
 		variable, _, _ := strings.Cut(pair, "=")
-		if _, sets := names[variable]; !sets {
-			rest = append(rest, pair)
-		}
-	}
-	return rest
+		return names[variable] != ""
+	})
 }

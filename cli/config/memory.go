@@ -10,6 +10,9 @@ const (
 	minAutoBudget = 32 << 20
 	// unknownMemory is assumed where the system does not report its memory.
 	unknownMemory = 4 << 30
+	// minCacheSize leaves room for blocks beside two memtables.
+	minCacheSize     = 192 << 20
+	minAutoCacheSize = 320 << 20
 )
 
 // ForMachine fills in the automatic sizes, given the CPUs and the bytes of memory (0 if unknown) of the machine or
@@ -27,4 +30,12 @@ func (c Config) ForMachine(cpus int, memory uint64) Config {
 // leave the GC as much room as the grains take.
 func (c Config) MemoryLimit() int64 {
 	return 2*c.MemoryBudget + c.Storage.CacheSize + memoryOverhead
+}
+
+// ForMachine fills in the zero values, given the available CPUs and bytes of memory (0 if unknown).
+func (s Storage) ForMachine(cpus int, memory uint64) Storage {
+	return Storage{
+		CacheSize:      cmp.Or(s.CacheSize, max(int64(memory/16), minAutoCacheSize)),
+		MaxCompactions: cmp.Or(s.MaxCompactions, min(max(cpus/2, 1), 8)),
+	}
 }

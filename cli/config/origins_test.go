@@ -3,7 +3,7 @@ package config
 import "testing"
 
 func TestOrigins(t *testing.T) {
-	v := origins{new([]string)}
+	v := list(new([]string), "URL", webOrigin)
 	const want = "http://a,https://b,http://c:443,http://[::1]:8080"
 	if err := v.Set("HTTP://A:80/, https://b:443,http://c:443,http://[::1]:8080"); err != nil || v.String() != want {
 		t.Errorf("got %q, %v", v, err)

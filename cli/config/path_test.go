@@ -12,7 +12,7 @@ func TestPathKeysExpandTheHomeDirectory(t *testing.T) {
 		if !strings.HasSuffix(k.Name, "_dir") && !strings.HasSuffix(k.Name, "_file") {
 			continue
 		}
-		v := k.value(new(Config))
+		v := k.Value
 		if err := v.Set("~/x"); err != nil || v.String() != "/home/ada/x" {
 			t.Errorf("%s: got %s, %v", k.Name, v, err)
 		}
@@ -32,7 +32,7 @@ func TestLargeFilesStopAtTheFirstErrors(t *testing.T) {
 		problems   int
 	}{
 		{"join: [&a " + strings.Repeat("x", 20_000) + ":1" + strings.Repeat(",*a", 3000) + "]", "aliases expand", 1},
-		{"join: [" + strings.Repeat("x,", 3000) + "]", "want HOST:PORT", maxProblems},
+		{"join: [" + strings.Repeat("x,", 3000) + "]", "want HOST:PORT", 1},
 		{unknown, "unknown key", maxProblems},
 	} {
 		_, err := Load(Sources{File: writeFile(t, t.TempDir(), c.text)})

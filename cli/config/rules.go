@@ -1,40 +1,34 @@
 package config
 
 import (
+	"errors"
+	"io/fs"
+	"maps"
 	"net"
 	"path/filepath"
 	"slices"
-	"sort"
 	"strings"
 
+	"github.com/granary-dev/granary/internal/auth"
 	"github.com/granary-dev/granary/internal/certs"
 	"github.com/granary-dev/granary/internal/netaddr"
+	"github.com/granary-dev/granary/persistence/archive/location"
 )
 
 // check holds the values to the rules that are between them.
 func (e *Effective) check(s Sources, problems *Problems) {
 	wrong := func(key, format string, args ...any) { problems.add(e.Origin(key), key, format, args...) }
 	if e.form == Clustered && e.DataDir == "" {
-		wrong(keyDataDir, "a data directory is required; set it in the file or with --data-dir")
+		wrong("data_dir", "a data directory is required; set it in the file or with --data-dir")
 	}
-	if n := e.Shards; n < 0 || n > maxShards || n&(n-1) != 0 {
+	if n := e.Shards; n > maxShards || n&(n-1) != 0 {
 		wrong(keyShards, "%d: want a power of two from 1 to %d, or 0 for the default", n, maxShards)
 	}
-	if e.TurnLimit < leastTurnLimit {
-		wrong(keyTurnLimit, "must be at least %v", leastTurnLimit)
-	}
-	if e.MaxStateSize < 1<<20 || e.MaxStateSize > 256<<20 {
-		wrong(keyStateSize, "%v: want 1MiB to 256MiB", Size{&e.MaxStateSize})
-	}
-	if e.NodesPerHost < 0 {
-		wrong(keyNodesPerHost, "%d: must not be negative", e.NodesPerHost)
-	}
-	if n := e.Storage.CacheSize; n != 0 && n < minCacheSize {
-		wrong(keyCacheSize, "%v: want at least %dMiB, or auto", Size{&n}, minCacheSize>>20)
+	// A flag's own error would quote the URL, which may hold a secret by mistake.
+	if _, err := location.Open(e.Archive.URL); e.Archive.URL != "" && err != nil {
+		wrong("archive.url", "%v", err)
 	}
 	e.checkLimits(s, problems)
-	e.checkArchive(wrong)
-	e.checkTuning(wrong)
 	e.checkTLS(wrong)
 	e.checkAuth(wrong)
 	e.checkReach(wrong)
@@ -48,29 +42,25 @@ func (e *Effective) checkLimits(s Sources, problems *Problems) {
 	if s.CheckLimits == nil || len(e.Limits) == 0 {
 		return
 	}
-	var names []string
-	for name := range e.Limits {
-		names = append(names, name)
-	}
-	sort.Strings(names)
 	before := len(*problems)
-	for _, name := range names {
+	for _, name := range slices.Sorted(maps.Keys(e.Limits)) {
 		if err := s.CheckLimits(map[string]string{name: e.Limits[name]}); err != nil {
-			problems.add(e.Origin(keyLimits+"."+name), keyLimits+"."+name, "%s", strings.TrimPrefix(err.Error(), "limit "+name+": "))
+			key := keyLimits + "." + name
+			problems.add(e.Origin(key), key, "%s", strings.TrimPrefix(err.Error(), "limit "+name+": "))
 		}
 	}
 	if len(*problems) > before {
 		return
 	}
 	if err := s.CheckLimits(e.Limits); err != nil {
-		problems.add("", keyLimits, "%v", err)
+		problems.add(byDefault, keyLimits, "%v", err)
 	}
 }
 
 // listens are the addresses that are listened at, with the key of each, and of the one that others are told.
 func (e *Effective) listens() []struct{ key, at, told, advertised string } {
 	return []struct{ key, at, told, advertised string }{
-		{keyAPI, e.Listen.API, "advertise.api", e.Advertise.API},
+		{"listen.api", e.Listen.API, "advertise.api", e.Advertise.API},
 		{"listen.peer", e.Listen.Peer, "advertise.peer", e.Advertise.Peer},
 		{"listen.gossip", e.Listen.Gossip, "advertise.gossip", e.Advertise.Gossip},
 	}
@@ -78,12 +68,13 @@ func (e *Effective) listens() []struct{ key, at, told, advertised string } {
 
 // checkReach holds the addresses that are listened at to what may be reached.
 func (e *Effective) checkReach(wrong func(key, format string, args ...any)) {
+	requiresTLS := e.CertsDir != "" && e.TLSMode == tlsRequire
 	for _, l := range e.listens() {
-		if e.form == Alone && l.key != keyAPI {
+		if e.form == Alone && l.key != "listen.api" {
 			continue
 		}
 		host, port, _ := net.SplitHostPort(l.at)
-		if !e.Insecure && !e.requiresTLS() && !loopback(host) {
+		if !e.Insecure && !requiresTLS && host != "localhost" && !net.ParseIP(host).IsLoopback() {
 			wrong(l.key, "%s is reachable from other machines, which could read and write all data without TLS or "+
 				"authentication; listen on 127.0.0.1, require TLS with start --certs-dir, or add --insecure", l.at)
 		}
@@ -102,7 +93,7 @@ func (e *Effective) checkReach(wrong func(key, format string, args ...any)) {
 // checkCluster holds together what makes a node one of several.
 func (e *Effective) checkCluster(wrong func(key, format string, args ...any)) {
 	if !slices.Contains([]int{1, 3, 5}, e.ReplicationFactor) {
-		wrong(keyFactor, "%d: want 1, 3 or 5", e.ReplicationFactor)
+		wrong("replication_factor", "%d: want 1, 3 or 5", e.ReplicationFactor)
 	}
 	seen := map[string]string{}
 	for _, l := range e.listens() {
@@ -121,30 +112,70 @@ func (e *Effective) checkCluster(wrong func(key, format string, args ...any)) {
 	}
 	switch {
 	case len(e.Join) > 0 && e.BootstrapExpect == 1:
-		wrong(keyExpect, "1 bootstraps a single-node cluster, which conflicts with join; remove one of them")
+		wrong("bootstrap_expect", "1 bootstraps a single-node cluster, which conflicts with join; remove one of them")
 	case len(e.Join) == 0 && e.BootstrapExpect > 1:
-		wrong(keyExpect, "bootstrapping %d nodes requires join; set it to the gossip address of another node",
+		wrong("bootstrap_expect", "bootstrapping %d nodes requires join; set it to the gossip address of another node",
 			e.BootstrapExpect)
 	}
 	switch {
 	case e.GossipKeyPath() != "":
 		if _, err := ReadKey(e.GossipKeyPath()); err != nil {
-			wrong(keyGossipKey, "%v", err)
+			wrong("gossip_key_file", "%v", err)
 		}
 	case e.CertsDir != "" && (e.Cluster() || e.Insecure): // insecure opens the gossip port
-		wrong(keyCertsDir, "the gossip key is missing; create one for all nodes with granary key generate %s, "+
+		wrong("certs_dir", "the gossip key is missing; create one for all nodes with granary key generate %s, "+
 			"or set gossip_key_file", filepath.Join(e.CertsDir, certs.GossipKey))
 	case e.Cluster() && !e.Insecure:
-		wrong(keyGossipKey, "a multi-node cluster requires a shared gossip key; "+
+		wrong("gossip_key_file", "a multi-node cluster requires a shared gossip key; "+
 			"create one with granary key generate FILE, or add --insecure")
 	}
 }
 
-// loopback tells whether only this machine reaches a host.
-func loopback(host string) bool {
-	if host == "localhost" {
-		return true
+func (e *Effective) checkTLS(wrong func(key, format string, args ...any)) {
+	if e.CertsDir == "" {
+		if e.TLSMode != tlsRequire {
+			wrong("tls_mode", "%s needs certs_dir", e.TLSMode)
+		}
+		return
 	}
-	ip := net.ParseIP(host)
-	return ip != nil && ip.IsLoopback()
+	switch _, err := certs.LoadNode(e.CertsDir); {
+	case errors.Is(err, fs.ErrNotExist):
+		wrong("certs_dir", "%v; create a node's files with granary cert init or granary cert node", err)
+	case err != nil:
+		wrong("certs_dir", "%v", err)
+	}
+}
+
+func (e *Effective) checkAuth(wrong func(key, format string, args ...any)) {
+	if e.Auth.RateLimit > 0 && e.CertsDir == "" {
+		wrong("auth.rate_limit", "needs certs_dir, which enables authentication")
+	}
+	if path := e.Auth.OIDC.ConsoleClientSecretFile; path != "" {
+		if _, err := auth.ReadClientSecret(path); err != nil {
+			wrong("oidc.console_client_secret_file", "%v", err)
+		}
+	}
+	switch oidc := e.Auth.OIDC; {
+	case oidc.ConsoleClientID == "" && oidc.ConsoleClientSecretFile != "":
+		wrong("oidc.console_client_secret_file", "needs oidc.console_client_id")
+	case oidc.Issuer == "" && oidc.GroupRoles != "":
+		wrong("oidc.group_roles", "needs oidc.issuer")
+	case oidc.Issuer == "" && oidc.SubjectRoles != "":
+		wrong("oidc.subject_roles", "needs oidc.issuer")
+	case oidc.Issuer == "" && oidc.ClientIDs != "":
+		wrong("oidc.client_ids", "needs oidc.issuer")
+	case oidc.Issuer == "" && oidc.ConsoleClientID != "":
+		wrong("oidc.console_client_id", "needs oidc.issuer")
+	case oidc.ConsoleScopes != "" && !slices.Contains(strings.Fields(oidc.ConsoleScopes), "openid"):
+		wrong("oidc.console_scopes", "must be separated by spaces and include openid")
+	case oidc.Issuer == "" && oidc.Audience == "":
+	case oidc.Issuer == "":
+		wrong("oidc.audience", "needs oidc.issuer")
+	case auth.CheckIssuer(oidc.Issuer) != nil:
+		wrong("oidc.issuer", "%v", auth.CheckIssuer(oidc.Issuer))
+	case oidc.Audience == "":
+		wrong("oidc.issuer", "needs oidc.audience, so that tokens for other applications are refused")
+	case e.CertsDir == "":
+		wrong("oidc.issuer", "needs certs_dir, which enables authentication")
+	}
 }

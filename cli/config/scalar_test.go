@@ -18,7 +18,11 @@ func TestYAMLSpellings(t *testing.T) {
 		"node.zone=no":               {"node: {zone: no}"},
 		"log.format=json":            {"log: {format: JSON}"},
 		"advertise.peer=localhost:9": {"listen: &a {peer: 'localhost:9'}\nadvertise: {<<: *a}"},
-		"log.level=info":             {"log: &a {level: info, <<: *a}"},
+		"log.level=info":             {"log.level: info", "log: {level: INFO}"},
+		"retired_kinds=a,b":          {"retired_kinds: [a, b]", "retired_kinds: a, b", "GRANARY_RETIRED_KINDS=a,b"},
+		"node.name=007":              {"node: {name: 007}"},
+		"node.name=1e3":              {"node: {name: 1e3}"},
+		"limits.connections=700":     {"limits: {connections: 0700}", "limits: {connections: 0_700}"},
 		"storage.cache_size=1GiB":    {"storage: {cache_size: 1GiB}", "--cache-size 1GiB"},
 		"storage.cache_size=auto":    {"", "storage: {cache_size: Auto}"},
 		"storage.max_compactions=3":  {"storage: {max_compactions: 3}", "--max-compactions 3"},
@@ -33,6 +37,9 @@ func TestYAMLSpellings(t *testing.T) {
 		}
 	}
 	for _, file := range []string{
+		"shards: 8\nshards: 8", "log: {level: info, level: warn}", "log.level: info\nlog: {level: warn}", "~: 1",
+		"log: &a {level: info, <<: *a}", "retired_kinds: [a, ~]", "GRANARY_SHARDS=", "log: {level: info+1}",
+		"archive: {erase_delay: 0s}", "tuning: {latency_goal: 0s}", "--limit connections", "GRANARY_JION=a:1",
 		"metrics: maybe", "shards: 8.5", "shards: .inf", "shards: .nan", "shards: -8", "<<: 1", "<<: {shard: 1}",
 		"storage: {cache_size: 191MiB}", "storage: {cache_size: 512}", "storage: {max_compactions: -1}",
 		"archive: {url: gs://a}", "archive: {seal_size: 1KiB}", "archive: {retention_interval: 1ms}",

@@ -1,280 +1,138 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
-	"log/slog"
-	"net"
-	"sort"
+	"slices"
 	"strconv"
 	"strings"
-	"time"
-
-	"github.com/granary-dev/granary/internal/excerpt"
-	"github.com/granary-dev/granary/internal/netaddr"
-	"github.com/granary-dev/granary/internal/userpath"
 )
 
-// Value is one value of a configuration, as text: what a flag is to pflag. Set says what it wants when it is given
-// something else.
-type Value interface {
-	Set(text string) error
-	String() string
-	Type() string
+// value is the [pflag.Value] of a field of [Config]. Files and variables are parsed by it too, because mapstructure
+// reads 016 as 14 and an empty text as 0, and refuses yes and off.
+type value[T any] struct {
+	to *T
+	// kind names the value in --help.
+	kind string
+	// parse returns an error that says what it wants.
+	parse  func(string) (T, error)
+	format func(T) string
 }
 
-// text is any string.
-type text struct{ to *string }
+func (v value[T]) Type() string   { return v.kind }
+func (v value[T]) String() string { return v.format(*v.to) }
 
-func (v text) String() string        { return *v.to }
-func (v text) Type() string          { return "string" }
-func (v text) Set(text string) error { *v.to = text; return nil }
-
-// localPath is the name of a file or directory.
-type localPath struct{ text }
-
-func (v localPath) Set(text string) (err error) {
-	*v.to, err = userpath.Expand(text)
+func (v value[T]) Set(text string) error {
+	parsed, err := v.parse(text)
+	if err == nil {
+		*v.to = parsed
+	}
 	return err
 }
 
-// label is a name of a cluster, a node or a zone.
-type label struct{ to *string }
-
-// maxLabel is the most letters that a name has.
-const maxLabel = 64
-
-func (v label) String() string { return *v.to }
-func (v label) Type() string   { return "name" }
-func (v label) Set(text string) error {
-	for _, r := range text {
-		switch {
-		case r >= 'a' && r <= 'z', r >= 'A' && r <= 'Z', r >= '0' && r <= '9', r == '-', r == '_', r == '.':
-		default:
-			return fmt.Errorf("invalid character %q: want letters, digits, '-', '_' or '.'", r)
-		}
-	}
-	if len(text) > maxLabel {
-		return fmt.Errorf("want at most %d characters", maxLabel)
-	}
-	*v.to = text
-	return nil
-}
-
-// flag is true or false.
-type flag struct{ to *bool }
-
-func (v flag) String() string { return strconv.FormatBool(*v.to) }
-func (v flag) Type() string   { return "bool" }
-func (v flag) Set(text string) error {
-	if value, ok := parseBool(text); ok {
-		*v.to = value
+// want returns a parser's error, or nil if the text is valid.
+func want(valid bool, format string, args ...any) error {
+	if valid {
 		return nil
 	}
-	return errors.New("want true or false")
+	return fmt.Errorf("want "+format, args...)
 }
 
-// number is a whole number of at least 0.
-type number struct{ to *int }
-
-func (v number) String() string { return strconv.Itoa(*v.to) }
-func (v number) Type() string   { return "number" }
-func (v number) Set(text string) error {
-	n, err := strconv.ParseUint(text, 10, 31)
-	if err != nil {
-		return errors.New("want a whole number")
-	}
-	*v.to = int(n)
-	return nil
-}
-
-// period is a time that is taken.
-type period struct{ to *time.Duration }
-
-func (v period) String() string { return v.to.String() }
-func (v period) Type() string   { return "duration" }
-func (v period) Set(text string) error {
-	d, err := time.ParseDuration(text)
-	if err != nil || d <= 0 {
-		return errors.New("want a duration such as 500ms, 30s or 5m")
-	}
-	*v.to = d
-	return nil
-}
-
-// delay is a period that may be 0.
-type delay struct{ period }
-
-func (v delay) Set(text string) error {
-	d, err := time.ParseDuration(text)
-	if err != nil || d != 0 {
-		return v.period.Set(text)
-	}
-	*v.to = 0
-	return nil
-}
-
-// Size is an amount of memory.
-type Size struct{ To *int64 }
-
-var sizeUnits = []struct {
-	suffix string
-	bytes  int64
-}{{"KiB", 1 << 10}, {"MiB", 1 << 20}, {"GiB", 1 << 30}, {"B", 1}}
-
-// String is the size in the largest unit that gives a whole number.
-func (v Size) String() string {
-	for _, u := range []int{2, 1, 0} {
-		if unit := sizeUnits[u]; *v.To > 0 && *v.To%unit.bytes == 0 {
-			return fmt.Sprintf("%d%s", *v.To/unit.bytes, unit.suffix)
+// zeroIs gives a value's zero a word, such as auto.
+func zeroIs[T comparable](word string, v value[T]) value[T] {
+	var zero T
+	return value[T]{v.to, v.kind, func(text string) (T, error) {
+		if strings.EqualFold(text, word) {
+			return zero, nil
 		}
-	}
-	return fmt.Sprintf("%dB", *v.To)
-}
-
-// Type is part of [Value].
-func (v Size) Type() string { return "size" }
-
-// Set is part of [Value].
-func (v Size) Set(text string) error {
-	for _, u := range sizeUnits {
-		digits, ok := strings.CutSuffix(text, u.suffix)
-		if !ok {
-			continue
+		parsed, err := v.parse(text)
+		if err != nil {
+			err = fmt.Errorf("%w, or %s", err, word)
 		}
-		n, err := strconv.ParseUint(strings.TrimSpace(digits), 10, 63)
-		if err != nil || n == 0 || n > uint64(1<<62)/uint64(u.bytes) {
-			break
+		return parsed, err
+	}, func(t T) string {
+		if t == zero {
+			return word
 		}
-		*v.To = int64(n) * u.bytes
-		return nil
-	}
-	return errors.New("want a size such as 256MiB or 1GiB")
+		return v.format(t)
+	}}
 }
 
-// address is a HOST:PORT to listen at, where port 0 takes any that is free, or one to be reached at.
-type address struct {
-	to *string
-	// called: others call it, so it needs a host and a port. Empty is allowed.
-	called bool
+// checked adds a condition to a value.
+func checked[T any](v value[T], check func(T) error) value[T] {
+	return value[T]{v.to, v.kind, func(text string) (T, error) {
+		parsed, err := v.parse(text)
+		return parsed, cmp.Or(err, check(parsed))
+	}, v.format}
 }
 
-const anAddress = "127.0.0.1:7080"
-
-func (v address) String() string { return *v.to }
-func (v address) Type() string   { return "HOST:PORT" }
-func (v address) Set(text string) error {
-	if v.called && text == "" {
-		*v.to = ""
-		return nil
-	}
-	if err := checkAddress(text, v.called); err != nil {
-		return err
-	}
-	*v.to = text
-	return nil
+func atLeast[T cmp.Ordered](least T, v value[T]) value[T] {
+	return checked(v, func(t T) error { return want(t >= least, "at least %s", v.format(least)) })
 }
 
-// checkAddress says what is wrong with a HOST:PORT; called needs a host and a port that can be called.
-func checkAddress(text string, called bool) error {
-	host, port, err := net.SplitHostPort(text)
-	if err != nil {
-		return fmt.Errorf("want HOST:PORT, for example %s", anAddress)
-	}
-	n, err := strconv.ParseUint(port, 10, 16)
-	switch {
-	case called && (err != nil || n == 0 || host == ""):
-		return fmt.Errorf("want a host and a port from 1 to 65535, for example %s", anAddress)
-	case err != nil:
-		return fmt.Errorf("want a port from 0 to 65535, for example %s", anAddress)
-	case called && netaddr.IsWildcard(host):
-		return fmt.Errorf("%s is a wildcard address: want a host that others can connect to", host)
-	}
-	return nil
+func between[T cmp.Ordered](least, most T, v value[T]) value[T] {
+	return checked(v, func(t T) error {
+		return want(t >= least && t <= most, "%s to %s", v.format(least), v.format(most))
+	})
 }
 
-// addresses are a list of HOST:PORT to call.
-type addresses struct {
-	to  *[]string
-	set *bool // the first Set replaces the default, the next ones add
+// word is a string that parse checks or normalizes.
+func word(to *string, kind string, parse func(string) (string, error)) value[string] {
+	return value[string]{to, kind, parse, func(s string) string { return s }}
 }
 
-func (v addresses) String() string { return strings.Join(*v.to, ",") }
-func (v addresses) Type() string   { return "HOST:PORT,…" }
-func (v addresses) Set(text string) error {
-	var list []string
-	for one := range strings.SplitSeq(text, ",") {
-		one = strings.TrimSpace(one)
-		if one == "" {
-			continue
+func text(to *string) value[string] {
+	return word(to, "string", func(s string) (string, error) { return s, nil })
+}
+
+// choice is one of a few words, in any case.
+func choice(to *string, words ...string) value[string] {
+	return word(to, "word", func(text string) (string, error) {
+		text = strings.ToLower(text)
+		return text, want(slices.Contains(words, text), "%s", strings.Join(words, " or "))
+	})
+}
+
+// list is separated by commas or spaces.
+func list(to *[]string, kind string, parse func(string) (string, error)) value[[]string] {
+	return value[[]string]{to, kind, func(text string) (_ []string, err error) {
+		items := strings.Fields(strings.ReplaceAll(text, ",", " "))
+		for i, item := range items {
+			if items[i], err = parse(item); err != nil {
+				return nil, fmt.Errorf("item %d: %w", i+1, err)
+			}
 		}
-		if err := checkAddress(one, true); err != nil {
-			return err
-		}
-		list = append(list, one)
-	}
-	if *v.set {
-		list = append(*v.to, list...)
-	}
-	*v.to, *v.set = list, true
-	return nil
+		return items, nil
+	}, func(items []string) string { return strings.Join(items, ",") }}
 }
 
-// limits are values by the name of a limit. What values there are, others know.
-type limits struct{ to *map[string]string }
-
-func (v limits) String() string {
-	var pairs []string
-	for name, value := range *v.to {
-		pairs = append(pairs, name+"="+value)
-	}
-	sort.Strings(pairs)
-	return strings.Join(pairs, ",")
-}
-func (v limits) Type() string { return "NAME=VALUE" }
-func (v limits) Set(text string) error {
-	for pair := range strings.SplitSeq(text, ",") {
-		name, value, ok := strings.Cut(pair, "=")
-		if !ok || name == "" {
-			return fmt.Errorf("%s must be formatted as key=value", excerpt.Of(pair))
+// boolean accepts the words of YAML 1.1, which include those of YAML 1.2, in any case.
+func boolean(to *bool) value[bool] {
+	return value[bool]{to, "bool", func(text string) (bool, error) {
+		switch strings.ToLower(text) {
+		case "true", "yes", "y", "on":
+			return true, nil
+		case "false", "no", "n", "off":
+			return false, nil
 		}
-		if *v.to == nil {
-			*v.to = map[string]string{}
-		}
-		(*v.to)[name] = value
-	}
-	return nil
+		return false, errors.New("want true or false")
+	}, strconv.FormatBool}
 }
 
-// level is a level of log lines.
-type level struct{ to *slog.Level }
-
-func (v level) String() string { return strings.ToLower(v.to.String()) }
-func (v level) Type() string   { return "level" }
-func (v level) Set(text string) error {
-	for _, l := range []slog.Level{slog.LevelDebug, slog.LevelInfo, slog.LevelWarn, slog.LevelError} {
-		if strings.EqualFold(text, l.String()) {
-			*v.to = l
-			return nil
-		}
-	}
-	return errors.New("want debug, info, warn or error")
+// number is decimal, also with a leading zero, and not negative.
+func number(to *int) value[int] {
+	return value[int]{to, "number", func(text string) (int, error) {
+		n, err := strconv.ParseUint(text, 10, 31)
+		return int(n), want(err == nil, "a whole number")
+	}, strconv.Itoa}
 }
 
-// choice is one of a few words.
-type choice struct {
-	to    *string
-	words []string
-}
+func formatFloat(f float64) string { return strconv.FormatFloat(f, 'f', -1, 64) }
 
-func (v choice) String() string { return *v.to }
-func (v choice) Type() string   { return "format" }
-func (v choice) Set(text string) error {
-	for _, w := range v.words {
-		if strings.EqualFold(text, w) {
-			*v.to = w
-			return nil
-		}
-	}
-	return errors.New("want " + strings.Join(v.words, " or "))
+func fraction(to *float64) value[float64] {
+	return value[float64]{to, "fraction", func(text string) (float64, error) {
+		f, err := strconv.ParseFloat(text, 64)
+		return f, want(err == nil && f >= 0 && f <= 1, "a number from 0 to 1")
+	}, formatFloat}
 }

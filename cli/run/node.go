@@ -90,9 +90,8 @@ func configuration(cmd *cobra.Command, h *Host, s config.Sources) (*config.Effec
 	f := cli.Usage(cmd, "%s: %s", cmd.CommandPath(), problems[0])
 	f.Noun = "also"
 	for _, p := range problems[1:] {
-		what := p.String()
-		field, _, _ := strings.Cut(what, ": ")
-		f.Fields = append(f.Fields, cli.FieldProblem{Field: field, Problem: strings.TrimPrefix(what, field+": ")})
+		field, problem, _ := strings.Cut(p, ": ")
+		f.Fields = append(f.Fields, cli.FieldProblem{Field: field, Problem: problem})
 	}
 	return nil, f
 }

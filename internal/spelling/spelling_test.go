@@ -13,3 +13,14 @@ func TestUnknown(t *testing.T) {
 		}
 	}
 }
+
+func TestNearest(t *testing.T) {
+	for name, want := range map[string]string{
+		"shard": "shards", "jion": "join", "listen.app": "listen.api", "joins": "join", "met": "metrics",
+		"port": "", "": "", "x": "", "bin": "", "supervision": "",
+	} {
+		if got := Nearest(name, []string{"shards", "listen.api", "join", "metrics"}); got != want {
+			t.Errorf("%q: got %q, want %q", name, got, want)
+		}
+	}
+}

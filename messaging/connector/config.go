@@ -1,7 +1,6 @@
 package connector
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -9,14 +8,11 @@ import (
 	"log/slog"
 	"os"
 	"reflect"
-	"regexp"
 	"strings"
-
-	"go.yaml.in/yaml/v3"
 
 	"github.com/granary-dev/granary/internal/spelling"
 	"github.com/granary-dev/granary/internal/userpath"
-	"github.com/granary-dev/granary/internal/yamlsize"
+	"github.com/granary-dev/granary/internal/yamlfile"
 	"github.com/granary-dev/granary/messaging/connector/kafka"
 	"github.com/granary-dev/granary/messaging/connector/push"
 	"github.com/granary-dev/granary/messaging/connector/webhook"
@@ -28,8 +24,6 @@ type config struct {
 	Webhooks webhook.Config `yaml:"webhooks"`
 	Kafka    kafka.Config   `yaml:"kafka"`
 }
-
-var unknownField = regexp.MustCompile(`field (\S+) not found in type [\w.]+`)
 
 // Load reads a connectors file. Without a path, every destination is refused.
 func Load(path string, log *slog.Logger) (*Set, error) {
@@ -67,25 +61,8 @@ func (c *config) read(path string) error {
 	if len(text) > maxConfigBytes {
 		return fmt.Errorf("larger than %d MiB", maxConfigBytes>>20)
 	}
-	return spelling.WithInvisible(c.parse(text), string(text))
-}
-
-func (c *config) parse(text []byte) error {
-	var document yaml.Node
-	if err := cmp.Or(yaml.Unmarshal(text, &document), yamlsize.Check(&document)); err != nil {
-		return err
-	}
-	d := yaml.NewDecoder(bytes.NewReader(text))
-	d.KnownFields(true)
-	var mismatch *yaml.TypeError
-	if err := d.Decode(c); errors.As(err, &mismatch) {
-		return errors.New(unknownField.ReplaceAllString(strings.Join(mismatch.Errors, "; "), "unknown key $1"))
-	} else if err != nil && !errors.Is(err, io.EOF) {
-		return err
-	}
-	var more yaml.Node
-	if err := d.Decode(&more); !errors.Is(err, io.EOF) && (err != nil || more.Content[0].Tag != "!!null") {
-		return errors.New("the file must contain a single YAML document")
+	if err := yamlfile.Unmarshal(string(text), c); err != nil {
+		return spelling.WithInvisible(err, string(text))
 	}
 	return expandPaths(reflect.ValueOf(c), "")
 }

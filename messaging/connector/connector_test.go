@@ -39,7 +39,7 @@ func TestLoadErrors(t *testing.T) {
 		"webhooks: {allow: ['https://a.test']}":                                     "secrets_dir is required",
 		"webhooks: {allow: ['https://*.test'], secrets_dir: s}":                     "allow[0]: want an http",
 		"webhooks: {credentials: [{url: 'https://a.test', headers_file: hunter2}]}": "credentials[0]: url, app and",
-		"webhooks: {}\n---\nkafka: {}":                                              "single YAML document",
+		"webhooks: {}\n---\nkafka: {}":                                              "line 2: a second document",
 		"kafka: {sources: [{from: a, to: a}]}":                                      "brokers is required",
 		"kafka: {brokers: ['']}":                                                    "HOST:PORT",
 		brokers + "sources: [{from: a, to: A}]":                                     "sources[0]: to:",

@@ -36,7 +36,7 @@ var testProbes = []symbol{
 	{"cluster/history/search", "BytesRead"},
 	{"cluster/history/scan", "RecordsRead"}, {"cluster/history/scan", "ColumnRowsRead"},
 	{"cluster/history/scan", "ColumnBytesRead"}, {"cluster/history/columns", "Requests"},
-	{"cli/config", "Sample"}, {"cli/config", "Table"}, {"cluster/replication", "ReplicaID"}, {name: "Persisted"},
+	{"cluster/replication", "ReplicaID"}, {name: "Persisted"},
 	{"loadtest/ratings", "Open"}, {"loadtest/transactions", "Open"}, {"loadtest/judge", "Summary"},
 }
 

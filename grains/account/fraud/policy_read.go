@@ -14,7 +14,7 @@ import (
 
 	"github.com/granary-dev/granary/grains/compute/rule"
 	"github.com/granary-dev/granary/internal/spelling"
-	"github.com/granary-dev/granary/internal/yamlsize"
+	"github.com/granary-dev/granary/internal/yamlfile"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
 )
@@ -31,15 +31,17 @@ func ReadPolicy(r io.Reader) (*fraudv1.Policy, error) {
 }
 
 func readPolicy(text string) (*fraudv1.Policy, error) {
-	document, err := parsePolicy(text)
+	root, err := yamlfile.Parse(text)
 	if err != nil {
-		return nil, err
+		return nil, withSyntaxHint(err, text)
+	} else if root == nil {
+		return nil, errors.New("the policy is empty; write {} to restore the defaults")
 	}
-	if err := rule.CheckTotal(conditionsOf(document)); err != nil { // before readMessage compiles them
+	if err := rule.CheckTotal(conditionsOf(root)); err != nil { // before readMessage compiles them
 		return nil, err
 	}
 	policy := &fraudv1.Policy{Rules: DefaultRules()}
-	if err := readMessage(document.Content[0], policy.ProtoReflect()); err != nil {
+	if err := readMessage(root, policy.ProtoReflect()); err != nil {
 		return nil, err
 	}
 	if _, err := CompletePolicy(policy); err != nil {
@@ -48,27 +50,13 @@ func readPolicy(text string) (*fraudv1.Policy, error) {
 	return policy, nil
 }
 
-func conditionsOf(document *yaml.Node) (conditions []string) {
+func conditionsOf(root *yaml.Node) (conditions []string) {
 	var policy struct{ Rules []struct{ When string } }
-	_ = document.Decode(&policy) // readMessage reports the faults
+	_ = root.Decode(&policy) // readMessage reports the faults
 	for _, r := range policy.Rules {
 		conditions = append(conditions, r.When)
 	}
 	return conditions
-}
-
-func parsePolicy(text string) (*yaml.Node, error) {
-	var document, second yaml.Node
-	decoder := yaml.NewDecoder(strings.NewReader(text))
-	switch err := decoder.Decode(&document); {
-	case errors.Is(err, io.EOF):
-		return nil, errors.New("the policy is empty; write {} to restore the defaults")
-	case err != nil:
-		return nil, withSyntaxHint(err, text)
-	case !errors.Is(decoder.Decode(&second), io.EOF):
-		return nil, errors.New("unexpected text after the policy; a file holds one document")
-	}
-	return &document, yamlsize.Check(&document)
 }
 
 func errorAt(n *yaml.Node, format string, args ...any) error {

@@ -1,5 +1,4 @@
-// Package yamlsize refuses YAML documents that are small as text but take long to read.
-package yamlsize
+package yamlfile
 
 import (
 	"fmt"
@@ -14,8 +13,8 @@ const (
 	maxKeys = 1000
 )
 
-// Check returns an error with a line number if a parsed document's aliases or mappings are too large.
-func Check(document *yaml.Node) error {
+// checkSize refuses a document that is small as text but takes long to read.
+func checkSize(document *yaml.Node) error {
 	_, err := (&counter{anchors: map[*yaml.Node]int{}}).size(document)
 	return err
 }
@@ -28,14 +27,14 @@ type counter struct {
 func (c *counter) size(n *yaml.Node) (int, error) {
 	if n.Kind == yaml.AliasNode {
 		if c.aliased += c.anchors[n.Alias]; c.aliased > maxAliasBytes {
-			return 0, fmt.Errorf("line %d: aliases expand to more than %d MiB; remove the repeated ones",
-				n.Line, maxAliasBytes>>20)
+			return 0, &Error{Line: n.Line,
+				Message: fmt.Sprintf("aliases expand to more than %d MiB; remove the repeated ones", maxAliasBytes>>20)}
 		}
 		return c.anchors[n.Alias], nil
 	}
 	if n.Kind == yaml.MappingNode && len(n.Content) > 2*maxKeys {
-		return 0, fmt.Errorf("line %d: the mapping has more than %d keys; check that this is the right file",
-			n.Line, maxKeys)
+		return 0, &Error{Line: n.Line,
+			Message: fmt.Sprintf("the mapping has more than %d keys; check that this is the right file", maxKeys)}
 	}
 	total := 1 + len(n.Value)
 	for _, child := range n.Content {
