@@ -1,6 +1,7 @@
 package tabular
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -244,7 +245,7 @@ func (t *Table) bind() (*Table, error) {
 	t.names = indexNames(t.usable)
 	t = t.asFeed()
 	if err := t.bindFields(t.fields, t.names); err != nil {
-		return nil, err
+		return nil, cmp.Or(t.checkHeader(), err)
 	}
 	for i, c := range t.Columns {
 		if t.fields[i].Time && t.zoneOf(c).column != nil {
@@ -252,6 +253,16 @@ func (t *Table) bind() (*Table, error) {
 		}
 	}
 	return t, nil
+}
+
+// checkHeader refuses names in another encoding, which would match no field.
+func (t *Table) checkHeader() error {
+	for _, name := range t.Header {
+		if !utf8.ValidString(name) {
+			return fmt.Errorf("the column name %q %s", excerpt.Of(name), notUTF8)
+		}
+	}
+	return nil
 }
 
 func (t *Table) bindFields(fields []Field, header nameIndex) error {
@@ -270,8 +281,6 @@ func (t *Table) bindFields(fields []Field, header nameIndex) error {
 		case len(found) > 1 && !join:
 			return fmt.Errorf("several columns match %s: %s; rename one, or choose with --map %[1]s=COLUMN",
 				f.Name, List(names))
-		case len(found) == 0 && f.mapped != "" && !utf8.ValidString(strings.Join(t.Header, ",")):
-			return fmt.Errorf("no column %q for %s, and the header %s", excerpt.Of(f.mapped), f.Name, notUTF8)
 		case len(found) == 0 && f.mapped != "":
 			return fmt.Errorf("no column %q for %s; found: %s", excerpt.Of(f.mapped), f.Name, List(t.Header))
 		case !c.Present() && !f.Optional:

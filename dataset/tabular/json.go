@@ -7,11 +7,11 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/go-json-experiment/json/jsontext"
+	"github.com/tidwall/gjson"
 
 	"github.com/granary-dev/granary/internal/lazyregexp"
 )
@@ -51,12 +51,16 @@ func (t *Table) newFlattener(visit func(name string, path []string, value []byte
 }
 
 func (f *flattener) flatten(object []byte) error {
-	return f.walk(withoutNaN(object), "", make([]string, 0, f.depth), false)
+	object = withoutNaN(object)
+	if !json.Valid(object) {
+		return json.Unmarshal(object, new(json.RawMessage))
+	}
+	f.walk(object, "", make([]string, 0, f.depth), false)
+	return nil
 }
 
-func (f *flattener) walk(container []byte, prefix string, parent []string, onlyWanted bool) error {
-	members, err := membersOf(container)
-	for step, value := range members {
+func (f *flattener) walk(container []byte, prefix string, parent []string, onlyWanted bool) {
+	for step, value := range membersOf(container) {
 		name := prefix + step
 		if onlyWanted && !f.wanted[name] {
 			continue
@@ -65,25 +69,18 @@ func (f *flattener) walk(container []byte, prefix string, parent []string, onlyW
 		f.visit(name, path, value)
 		takesAll := value[0] == '{' && len(path) < f.depth && !onlyWanted
 		if takesAll || (value[0] == '{' || value[0] == '[') && f.wanted[name] {
-			_ = f.walk(value, name+".", path, !takesAll) // the outermost call has validated it
+			f.walk(value, name+".", path, !takesAll)
 		}
 	}
-	return err
 }
 
-// membersOf names the items of an array by their indexes.
-func membersOf(container []byte) (members map[string]json.RawMessage, err error) {
-	if !bytes.HasPrefix(container, []byte("[")) {
-		err = json.Unmarshal(container, &members)
-		return members, err
+// membersOf splits valid JSON, and names the items of an array by their indexes. Of equal names, the last one counts.
+func membersOf(container []byte) map[string][]byte {
+	members := map[string][]byte{}
+	for name, value := range gjson.ParseBytes(container).ForEach {
+		members[name.String()] = container[value.Index:][:len(value.Raw)]
 	}
-	var items []json.RawMessage
-	err = json.Unmarshal(container, &items)
-	members = map[string]json.RawMessage{}
-	for i, item := range items {
-		members[strconv.Itoa(i)] = item
-	}
-	return members, err
+	return members
 }
 
 // objects makes one pass over the JSON text of each row.

@@ -124,7 +124,7 @@ func Open(ctx context.Context, in io.ReaderAt, fields []Field, o Options) (*Tabl
 		return nil, errors.New("the file is neither a ZIP archive nor a JSON object with arrays; remove --member")
 	}
 	t.Where, err = t.NewFilter("--where", o.Where)
-	return t, err
+	return t, cmp.Or(t.checkHeader(), err)
 }
 
 // Rows yields the data rows, each valid until the next. An error ends the file; see [Row.Err] for a bad row.
