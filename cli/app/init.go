@@ -17,8 +17,10 @@ import (
 	"github.com/granary-dev/granary/cli/datafile"
 	"github.com/granary-dev/granary/dataset"
 	"github.com/granary-dev/granary/dataset/starter"
+	"github.com/granary-dev/granary/dataset/tabular"
 	examples "github.com/granary-dev/granary/examples/apps"
 	"github.com/granary-dev/granary/grains/app/spec"
+	"github.com/granary-dev/granary/internal/excerpt"
 )
 
 type initView struct {
@@ -181,6 +183,10 @@ func (in *initializer) read(ctx context.Context, d *starter.Draft, read dataset.
 		return err
 	}
 	events.Close()
+	if t := events.Table; len(t.OtherParts) > 0 && in.file.Sheet+in.file.Member == "" {
+		d.Guesses = append(d.Guesses, fmt.Sprintf("the table: %q, not %q (change with --sheet or --member)",
+			excerpt.Of(t.Part), tabular.List(t.OtherParts)))
+	}
 	for first, err := range file.Rejects.All() {
 		rejects := cmp.Or(in.file.Rejects, d.App+"-rejects.csv")
 		if in.file.Rejects == "" {
