@@ -42,7 +42,7 @@ def forward(ctx):
 		{run + "-o json --fail-if errors>0", mixed, 4, `"rejected": 1,\s+"errors": 1,\s+"rejection_reasons"`},
 		{run + "--fail-if errors>0", `gate/1 enter {"age": 5}`, 0, `errors>0: passed`},
 		{run + "--fail-if rejections>50%", `gate/1 enter {"age": 5}`, 4, `measured 100%`},
-		{"park --for 1h", `gate/1 enter {"age": 99}`, 1, `every call ended in an error: gate.star:4`},
+		{"park --for 1h", `gate/1 enter {"age": 99}`, 1, `nothing was acknowledged: gate.star:4`},
 		{run, "gate/2 forward", 0, `warning: the actors have dead letters.*ls granary.actor/park/`},
 		{"park --for 1h", `gate/1 entr {"age": 5}`, 2, `did you mean "enter"`},
 		{"park --for 1h", `gate/1 enter {"aeg": 5}`, 2, `unknown argument "aeg"`},

@@ -7,8 +7,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/granary-dev/granary/cli"
-	"github.com/granary-dev/granary/cli/loadreport"
 	"github.com/granary-dev/granary/internal/charset"
+	"github.com/granary-dev/granary/loadtest/report"
 )
 
 // maxResultBytes holds the timeline of about a week at the default interval.
@@ -19,37 +19,32 @@ func loadCompareCommand(a *cli.App) *cobra.Command {
 		Use:   "compare A B",
 		Short: "Compare the results of two load tests",
 		Long: `Shows how throughput, latency and errors changed from A to B, two files written by "granary load run
--o json" for the transactions, ratings, measurements or template workload. It warns if their settings differ, or
+-o json" for any workload but queue and probe. It warns if their settings differ, or
 if a run failed, was interrupted or saw nodes change. It needs no node.
 
 JSON output: metrics (metric, unit, a, b, change_percent, direction) and warnings.`,
 		Example: `  granary load run measurements -o json > before.json
   granary load run measurements -o json > after.json
   granary load compare before.json after.json`,
-		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) != 2 {
-				return cli.Usage(cmd, "%s requires two result files", cmd.CommandPath())
-			}
-			return nil
-		},
+		Args: cli.ExactArgs(2, "two result files"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			const next = "save a result with: granary load run WORKLOAD -o json > FILE"
-			var results [2]*loadreport.Result
+			var results [2]*report.Result
 			for i, file := range args {
 				text, err := readText(a, file, maxResultBytes)
 				if err != nil {
 					return cli.Fail(next, "load compare: %w", err)
 				}
-				if results[i], err = loadreport.Parse(text); err != nil {
+				if results[i], err = report.Parse(text); err != nil {
 					return cli.Fail(next, "load compare: %s: %w", file, err)
 				}
 			}
-			return showComparison(a, loadreport.Compare(results[0], results[1]))
+			return showComparison(a, report.Compare(results[0], results[1]))
 		},
 	}
 }
 
-func showComparison(a *cli.App, c loadreport.Comparison) error {
+func showComparison(a *cli.App, c report.Comparison) error {
 	if a.JSON() {
 		return a.PrintJSON(c)
 	}

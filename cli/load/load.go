@@ -22,8 +22,8 @@ func Command(a *cli.App) *cobra.Command {
 		Use:     "run",
 		Short:   "Run a workload against a cluster",
 		Example: "  granary load run transactions --for 10s",
-	}, loadTransactionsCommand(a), loadRatingsCommand(a), loadMeasurementsCommand(a), loadProbeCommand(a),
-		loadQueueCommand(a), loadTemplateCommand(a), loadAppCommand(a), loadActorsCommand(a))
+	}, transactionsCommand(a), ratingsCommand(a), measurementsCommand(a), probeCommand(a), queueCommand(a),
+		templateCommand(a), appCommand(a), actorsCommand(a))
 	return cli.Group(cmd, run, loadCompareCommand(a), loadBaselineCommand(a), loadBaselineServerCommand(a))
 }
 

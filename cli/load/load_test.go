@@ -10,12 +10,13 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"github.com/granary-dev/granary/cli"
-	"github.com/granary-dev/granary/cli/loadreport"
+	"github.com/granary-dev/granary/loadtest"
 	"github.com/granary-dev/granary/loadtest/crowd"
 	"github.com/granary-dev/granary/loadtest/driver"
 	"github.com/granary-dev/granary/loadtest/ledger"
 	"github.com/granary-dev/granary/loadtest/measurements"
 	"github.com/granary-dev/granary/loadtest/ratings"
+	"github.com/granary-dev/granary/loadtest/report"
 	"github.com/granary-dev/granary/loadtest/transactions"
 )
 
@@ -50,31 +51,36 @@ func TestLoadReports(t *testing.T) {
 		}
 		if d.HasArg("nothing") {
 			r.Acknowledged, r.Refused, r.Refusals = 0, r.Sent, map[string]uint64{"NOT_FOUND UNKNOWN_KIND": r.Sent}
+			r.FirstRefusal = `unknown kind "account"`
 		}
-		report := &loadreport.Result{Load: r, Ledger: l}
+		result := &report.Result{Load: r, Ledger: l}
 		if d.HasArg("recount") {
-			report.Ledger, report.Recount = nil, &measurements.Recount{Probes: 10_000, Measured: 999_999}
+			result.Ledger, result.Recount = nil, &measurements.Recount{Probes: 10_000, Measured: 999_999}
 		}
 		if d.HasArg("foretold") {
 			l.Accounts, l.Merchants, l.Users, l.Products = 0, 0, 610, 9_709
-			report.Quality = &ratings.Quality{Users: 609, Hits: 47, PopularHits: 26, ByChance: 0.64, Empty: 5}
+			result.Quality = &ratings.Quality{Users: 609, Hits: 47, PopularHits: 26, ByChance: 0.64, Empty: 5}
 		}
-		var out bytes.Buffer
-		a := &cli.App{Out: &out}
-		if d.HasArg("json") {
-			a.Format = cli.FormatJSON
-		}
-		if err := PrintResult(a, report); err != nil {
-			t.Fatal(err)
-		}
-		var f *cli.Failure
-		if err := Verdict("load run transactions", "account and merchant", report); errors.As(err, &f) {
-			out.WriteString("stderr:\n")
-			a.Format, a.Err = cli.FormatTable, &out
-			a.Report(f)
-		}
-		return out.String()
+		return printed(t, d, "load run transactions", result)
 	})
+}
+
+// printed returns the output of a result, followed by its failure.
+func printed(t *testing.T, d *datadriven.TestData, name string, result *report.Result) string {
+	var out bytes.Buffer
+	a := &cli.App{Out: &out}
+	if d.HasArg("json") {
+		a.Format = cli.FormatJSON
+	}
+	if err := PrintResult(a, result); err != nil {
+		t.Fatal(err)
+	}
+	if f, ok := errors.AsType[*cli.Failure](Failure(name, nil, loadtest.Verdict(result, "granary status"))); ok {
+		out.WriteString("stderr:\n")
+		a.Format, a.Err = cli.FormatTable, &out
+		a.Report(f)
+	}
+	return out.String()
 }
 
 func TestLoadFlags(t *testing.T) {
@@ -92,25 +98,25 @@ func TestLoadFlags(t *testing.T) {
 	}
 	start := time.Date(2020, time.May, 1, 0, 0, 0, 0, time.UTC)
 	for _, access := range []accessMode{{text: "handbook"}, {text: "uniform", Access: transactions.Access{Even: true}}} {
-		l := load{access: access, parameters: transactions.Parameters{Customers: 100, Terminals: 100, Start: start}}
-		feed, _, err := l.open(t.Context(), new(cli.App))
+		r := transactionsRun{run: &run{}, access: access}
+		r.Rate, r.parameters = 1, transactions.Parameters{Customers: 100, Terminals: 100, Start: start}
+		source, err := r.source(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
-		if first, err := feed.Next(); err != nil || first.At.Before(start) || first.At.After(start.Add(24*time.Hour)) {
-			t.Errorf("--access %s --start 2020-05-01 begins with %v: %v", access.text, first.At, err)
+		first, err := source.Next()
+		if err != nil || first.Time.Before(start) || first.Time.After(start.Add(24*time.Hour)) {
+			t.Errorf("--access %s --start 2020-05-01 begins with %v: %v", access.text, first.Time, err)
 		}
 	}
-	l := load{loadShape: loadShape{from: "no-such-file.csv.gz"}}
-	if _, _, err := l.open(t.Context(), new(cli.App)); err == nil ||
-		!strings.Contains(err.Error(), "no-such-file.csv.gz") {
+	const absent = "no-such-file.csv.gz"
+	r := transactionsRun{run: &run{app: new(cli.App)}, from: absent}
+	if _, err := r.source(t.Context()); err == nil || !strings.Contains(err.Error(), absent) {
 		t.Errorf("no file: %v", err)
 	}
-	for want, l := range map[string]loadRatings{
-		"no-such-file.csv.gz": {loadShape: loadShape{from: "no-such-file.csv.gz"}},
-		"negative":            {parameters: ratings.Parameters{Users: -1}},
-	} {
-		if _, err := l.ratings(t.Context(), new(cli.App)); err == nil || !strings.Contains(err.Error(), want) {
+	for from, want := range map[string]string{absent: absent, "": "negative"} {
+		_, err := readRatings(t.Context(), r.app, from, &r.input, ratings.Parameters{Users: -1})
+		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want something with %q", err, want)
 		}
 	}
@@ -120,7 +126,7 @@ func goodProbe() *crowd.Report {
 	return &crowd.Report{
 		Run: "abc", Seed: 42, Seconds: 10.04, JudgeSeconds: 1.23, Operations: 50_100, OK: 50_000, Failed: 60, Unknown: 40,
 		Contended: 17_000,
-		Known:     1200, Resent: 300, Reconnects: 6, Refusals: map[string]int{"Unavailable": 90, "DISK_FULL": 10},
+		Known:     1200, Resent: 300, Reconnects: 6, Refusals: map[string]uint64{"Unavailable": 90, "DISK_FULL": 10},
 		Latency: crowd.Latency{P50: 1.5, P99: 12, Max: 2345}, Grains: 200, Values: 29_000, Received: 9000, SecondOpinions: 10,
 	}
 }
@@ -142,38 +148,9 @@ func TestProbeReports(t *testing.T) {
 			r = badProbe()
 		}
 		if d.HasArg("nothing") {
-			r = &crowd.Report{Seed: 1, Operations: 7, Unknown: 7, Refusals: map[string]int{"Unavailable": 7}, Grains: 3}
+			r = &crowd.Report{Seed: 1, Operations: 7, Unknown: 7, Refusals: map[string]uint64{"Unavailable": 7}, Grains: 3}
 		}
-		var out bytes.Buffer
-		a := &cli.App{Out: &out}
-		if d.HasArg("json") {
-			a.Format = cli.FormatJSON
-		}
-		if err := showProbe(a, r); err != nil {
-			t.Fatal(err)
-		}
-		var f *cli.Failure
-		if err := probeVerdict(r); errors.As(err, &f) {
-			out.WriteString("stderr:\n")
-			a.Format, a.Err = cli.FormatTable, &out
-			a.Report(f)
-		}
-		return out.String()
+		totals := &driver.Report{Acknowledged: uint64(r.OK), FirstRefusal: "Unavailable"}
+		return printed(t, d, "load run probe", &report.Result{Load: totals, Probe: r})
 	})
-}
-
-func TestInterruptedRunDoesNotPassThresholds(t *testing.T) {
-	threshold, err := loadreport.ParseThreshold("errors>0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, interrupted := range []bool{false, true} {
-		r := &loadreport.Result{Load: &driver.Report{Sent: 1, Acknowledged: 1}, Interrupted: interrupted}
-		if err := checkThresholds("load", []loadreport.Threshold{threshold}, r); (err != nil) != interrupted {
-			t.Errorf("interrupted %v: %v", interrupted, err)
-		}
-		if err := checkThresholds("load", nil, r); err != nil {
-			t.Errorf("without thresholds: %v", err)
-		}
-	}
 }

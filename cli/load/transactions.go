@@ -3,7 +3,6 @@ package load
 import (
 	"context"
 	"errors"
-	"math"
 	"strconv"
 	"strings"
 	"time"
@@ -12,23 +11,23 @@ import (
 
 	"github.com/granary-dev/granary/cli"
 	"github.com/granary-dev/granary/cli/datafile"
-	"github.com/granary-dev/granary/loadtest/driver"
-	"github.com/granary-dev/granary/loadtest/ledger"
+	"github.com/granary-dev/granary/loadtest"
 	"github.com/granary-dev/granary/loadtest/transactions"
 )
 
-// load holds the flags of `granary load run transactions`.
-type load struct {
-	loadShape
+// transactionsRun is `granary load run transactions`.
+type transactionsRun struct {
+	*run
+	from       string
+	input      datafile.Flags
 	labels     bool
 	access     accessMode
-	asks       float64
 	parameters transactions.Parameters
 }
 
-func loadTransactionsCommand(a *cli.App) *cobra.Command {
-	t, l := &cli.Target{}, load{access: accessMode{text: "handbook"}}
-	cmd := &cobra.Command{
+func transactionsCommand(a *cli.App) *cobra.Command {
+	r := &transactionsRun{access: accessMode{text: "handbook"}}
+	r.run = newRun(a, "check that granary kind ls lists account and merchant", &cobra.Command{
 		Use:   "transactions",
 		Short: "Send card transactions and verify them",
 		Long: `Streams card transactions to accounts, which forward them to merchants. The transactions are
@@ -47,105 +46,71 @@ settings, cluster, checks, interrupted and failure describe the run.`,
 		Example: `  granary load run transactions --for 10s
   granary load run transactions --rate 20000 --for 5m --ledger sample`,
 		Args: cli.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if l.unary > 0 {
-				if l.rate != 0 || cmd.Flags().Changed("streams") || cmd.Flags().Changed("batch") {
-					return cli.Usage(cmd, "--unary cannot be combined with --rate, --streams or --batch")
-				}
-				l.ledger = ledgerOff
-			}
-			if l.from != "" && l.access.own() {
-				return cli.Usage(cmd, "--access and --fill cannot be combined with --from")
-			}
-			if l.parameters.Customers < 1 || l.parameters.Terminals < 1 {
-				return cli.Usage(cmd, "--customers and --terminals must be at least 1")
-			}
-			if l.driver.For < 0 || l.driver.WarmUp < 0 {
-				return cli.Usage(cmd, "--for and --warm-up must not be negative")
-			}
-			if cmd.Flags().Changed("start") {
-				if l.from != "" {
-					return cli.Usage(cmd, "--start cannot be combined with --from")
-				}
-				if year := l.parameters.Start.Year(); year < 1970 || year > 2999 {
-					return cli.Usage(cmd, "--start must be from 1970 to 2999")
-				}
-			}
-			if l.asks < 0 || l.asks > 0 && l.unary > 0 || math.IsNaN(l.asks) || math.IsInf(l.asks, 0) {
-				return cli.Usage(cmd, "--asks must be a non-negative number and cannot be combined with --unary")
-			}
-			if (l.from != "" || l.access.Fill) && !cmd.Flags().Changed("for") && !cmd.Flags().Changed("profile") {
-				l.driver.For = 0
-			}
-			return runTransactions(cmd.Context(), a, t, l)
-		},
-	}
-	t.AddTo(cmd)
-	l.addTo(cmd)
-	l.addLedger(cmd)
-	l.input.AddTransactionFlags(cmd)
-	f := cmd.Flags()
-	f.StringVar(&l.from, "from", "", "input `file`, as for granary import (default: synthetic data)")
-	f.DurationVar(&l.driver.For, "for", time.Minute,
-		"how long to run; --from and --fill run to the end unless this is set")
-	f.DurationVar(&l.driver.WarmUp, "warm-up", 0,
-		"unmeasured load before the run, to let compaction reach a steady state")
-	f.IntVar(&l.unary, "unary", 0, "use this `number` of unary callers instead of streams; implies --ledger off")
-	f.BoolVar(&t.Multiplex, "multiplex", false, "let unary calls and asks share a stream, as the Go client does")
-	f.BoolVar(&l.labels, "labels", false, "also send fraud labels, days later in event time")
-	f.IntVar(&l.parameters.Customers, "customers", 5000, "`number` of generated customers")
-	f.IntVar(&l.parameters.Terminals, "terminals", 10000, "`number` of generated terminals")
-	f.Var(&l.access, "access", "customer `distribution`: handbook, uniform or zipf:S with S above 1")
-	f.Float64Var(&l.asks, "asks", 0, "also send Authorize asks to 10,000 other accounts at this `rate` per second")
-	f.BoolVar(&l.access.Fill, "fill", false, "send one transaction per customer, then stop")
-	f.TimeVar(&l.parameters.Start, "start", time.Time{}, []string{time.DateOnly},
+	})
+	f := r.addStreams(time.Minute)
+	r.addLedger()
+	r.addCalls()
+	r.input.AddTransactionFlags(r.cmd)
+	f.Lookup("for").Usage += "; --from and --fill run to the end unless this is set"
+	f.Lookup("unary").Usage += "; implies --ledger off"
+	f.StringVar(&r.from, "from", "", "input `file`, as for granary import (default: synthetic data)")
+	f.BoolVar(&r.labels, "labels", false, "also send fraud labels, days later in event time")
+	f.IntVar(&r.parameters.Customers, "customers", 5000, "`number` of generated customers")
+	f.IntVar(&r.parameters.Terminals, "terminals", 10000, "`number` of generated terminals")
+	f.Var(&r.access, "access", "customer `distribution`: handbook, uniform or zipf:S with S above 1")
+	f.BoolVar(&r.access.Fill, "fill", false, "send one transaction per customer, then stop")
+	f.TimeVar(&r.parameters.Start, "start", time.Time{}, []string{time.DateOnly},
 		"`date` of the first generated transaction; advance it between runs, "+
 			"since outdated events are cheaper to handle (default 2018-04-01)")
-	f.Uint64Var(&l.parameters.Seed, "seed", 0, "random `seed`")
-	return cmd
+	r.open = r.workload
+	return r.cmd
 }
 
-func runTransactions(ctx context.Context, a *cli.App, t *cli.Target, l load) error {
-	feed, closeFeed, err := l.open(ctx, a)
-	if err != nil {
-		return err
-	}
-	defer closeFeed()
-	return prove(ctx, a, t, l.loadShape, proof[transactions.Happening]{
-		what: "load run transactions", kinds: "account and merchant", workload: driver.Transactions(feed),
-		check: ledger.Check,
-		asks: driver.AskOptions{Rate: l.asks, First: max(l.parameters.Customers, 100_000), Accounts: 10_000,
-			Terminals: l.parameters.Terminals, WarmUp: l.driver.WarmUp},
-	})
-}
-
-// ahead is how many transactions are generated before a load at full speed begins: some seconds' worth.
-const ahead = 1 << 20
-
-// open reads or generates what is sent.
-func (l *load) open(ctx context.Context, a *cli.App) (feed transactions.Feed, done func(), err error) {
-	var source transactions.Source
-	done = func() {}
+func (r *transactionsRun) workload(ctx context.Context, _ []string) (loadtest.Workload, error) {
+	p, start := &r.parameters, r.given("start") != ""
 	switch {
-	case l.from != "":
-		set, err := datafile.ReadTransactions(ctx, a, l.from, &l.input)
+	case r.from != "" && r.access.own():
+		return nil, r.usage("--access and --fill cannot be combined with --from")
+	case r.from != "" && start:
+		return nil, r.usage("--start cannot be combined with --from")
+	case r.from != "" && r.given("profile") != "" && r.given("for") == "":
+		return nil, r.usage("--profile requires --for")
+	case p.Customers < 1 || p.Terminals < 1:
+		return nil, r.usage("--customers and --terminals must be at least 1")
+	case start && (p.Start.Year() < 1970 || p.Start.Year() > 2999):
+		return nil, r.usage("--start must be from 1970 to 2999")
+	}
+	if (r.from != "" || r.access.Fill) && r.given("for", "profile") == "" {
+		r.For = 0
+	}
+	p.Seed, r.Asks.First, r.Asks.Terminals = r.seed, max(p.Customers, r.Asks.First), p.Terminals
+	source, err := r.source(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if r.labels {
+		return loadtest.Transactions(transactions.Labelled(source, transactions.Labels{})), nil
+	}
+	return loadtest.Transactions(transactions.Plain(source)), nil
+}
+
+func (r *transactionsRun) source(ctx context.Context) (transactions.Source, error) {
+	const ahead = 1 << 20 // transactions that are generated before a run at full speed: some seconds' worth
+	switch {
+	case r.from != "":
+		set, err := datafile.ReadTransactions(ctx, r.app, r.from, &r.input)
 		if err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 		file := transactions.FromSet(set)
-		source, done = file, func() { _ = file.Close() } // it was only read
-	case l.access.own():
-		source = transactions.Spread(l.parameters, l.access.Access)
-	default:
-		source = transactions.Generate(l.parameters)
-		if l.rate == 0 {
-			source = transactions.Ahead(source, ahead)
-		}
+		r.release = func() { _ = file.Close() } // it was only read
+		return file, nil
+	case r.access.own():
+		return transactions.Spread(r.parameters, r.access.Access), nil
+	case r.Rate == 0:
+		return transactions.Ahead(transactions.Generate(r.parameters), ahead), nil
 	}
-	if l.labels {
-		return transactions.Labelled(source, transactions.Labels{}), done, nil
-	}
-	return transactions.Plain(source), done, nil
+	return transactions.Generate(r.parameters), nil
 }
 
 // accessMode is the value of --access.

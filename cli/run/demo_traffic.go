@@ -14,10 +14,10 @@ import (
 	"github.com/granary-dev/granary/cli"
 	"github.com/granary-dev/granary/cli/fleet"
 	"github.com/granary-dev/granary/cli/load"
-	"github.com/granary-dev/granary/cli/loadreport"
 	"github.com/granary-dev/granary/client"
+	"github.com/granary-dev/granary/loadtest"
 	"github.com/granary-dev/granary/loadtest/driver"
-	"github.com/granary-dev/granary/loadtest/ledger"
+	"github.com/granary-dev/granary/loadtest/report"
 	"github.com/granary-dev/granary/loadtest/transactions"
 )
 
@@ -28,11 +28,14 @@ type traffic struct {
 	known int                // nodes that they lead to
 	close []func() error
 	done  chan struct{}
+	load  loadtest.Workload
 
 	mu       sync.Mutex
 	progress driver.Progress
-	report   *driver.Report // when done
-	err      error
+
+	// These are set when done is closed.
+	result report.Result
+	err    error
 }
 
 // startTraffic lets transactions flow in. Each stream begins at another node, and goes on at the next one when that is
@@ -53,18 +56,16 @@ func startTraffic(ctx context.Context, d *demo) (*traffic, error) {
 	t.known = len(nodes)
 	// With fewer customers, all of them would break the velocity rule.
 	source := transactions.Generate(transactions.Parameters{Customers: 50_000, Terminals: 400})
-	feed := transactions.Plain(&liveSource{Source: source, start: time.Now(), rate: d.rate})
-	o := driver.Options{Conns: t.conns, Rate: d.rate, Streams: len(t.conns), Batch: 20, Every: time.Second}
-	go func() {
-		defer close(t.done)
-		report, err := driver.Run(ctx, driver.Transactions(feed), o, func(p driver.Progress) {
-			t.mu.Lock()
-			defer t.mu.Unlock()
-			t.progress = p
-		})
+	t.load = loadtest.Transactions(transactions.Plain(&liveSource{Source: source, start: time.Now(), rate: d.rate}))
+	o := loadtest.Options{Options: driver.Options{Conns: t.conns, Rate: d.rate, Streams: len(t.conns), Batch: 20}}
+	o.Sending = func(p driver.Progress) {
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		t.report, t.err = report, err
+		t.progress = p
+	}
+	go func() {
+		defer close(t.done)
+		t.err = t.load.Send(ctx, o, &t.result)
 	}()
 	return t, nil
 }
@@ -203,10 +204,9 @@ func demoHealth(ctx context.Context, d *demo) string {
 
 // settleDemo draws up the ledger, with the first node that answers.
 func settleDemo(ctx context.Context, a *cli.App, d *demo, t *traffic) error {
-	if t.report == nil {
+	if t.result.Load == nil {
 		return cli.Fail("rerun with --keep to keep the node logs", "demo: the traffic failed: %w", t.err)
 	}
-	report := &loadreport.Result{Load: t.report}
 	checked := errors.New("no node is reachable")
 	for _, n := range d.fleet.Nodes() {
 		if _, err := cli.FetchStatus(ctx, targetOf(n).Call(n.Name)); err != nil {
@@ -217,10 +217,14 @@ func settleDemo(ctx context.Context, a *cli.App, d *demo, t *traffic) error {
 			return err
 		}
 		defer conn.Close()
-		report.Ledger, checked = load.CheckLedger(ctx, a, conn, t.report.Ledger, false, ledger.Check)
+		progress := load.NewProgress(a)
+		o := loadtest.Options{Verifying: progress.Verifying}
+		o.Conns = []grpc.ClientConnInterface{conn}
+		checked = t.load.Verify(ctx, o, &t.result)
+		progress.Clear()
 		break
 	}
-	if err := load.PrintResult(a, report); err != nil {
+	if err := load.PrintResult(a, &t.result); err != nil {
 		return err
 	}
 	switch {
@@ -230,5 +234,5 @@ func settleDemo(ctx context.Context, a *cli.App, d *demo, t *traffic) error {
 	case t.err != nil && !errors.Is(t.err, context.Canceled) && !errors.Is(t.err, context.DeadlineExceeded):
 		return cli.Fail("rerun with --keep to keep the node logs", "demo: the traffic ended early: %w", t.err)
 	}
-	return load.Verdict("demo", "account and merchant", report)
+	return load.Failure("demo", nil, loadtest.Verdict(&t.result, "rerun with --keep to keep the node logs"))
 }

@@ -45,6 +45,9 @@ type Options struct {
 	Verify int
 	// Timeout limits each request before and after the run, including its retries. The default is a minute.
 	Timeout time.Duration
+	// Deadline limits a single call. Those calls use gRPC if HTTP is nil.
+	Deadline time.Duration
+	HTTP     *HTTP
 	// Mix has the weight of each type of event that is sent. If it is empty, all types are sent.
 	Mix map[string]int
 	// Replay has the rows of some files, which are sent instead of generated events.
@@ -318,15 +321,10 @@ func (t target) keyOf(e *Event) string {
 	return strings.Join(parts, "/")
 }
 
-// Workload returns the feed for [driver.Run]. A read gets the features of one of an event's entities.
-func (f *Feed) Workload() driver.Workload[*Event] {
-	return driver.Workload[*Event]{
-		Feed:  f,
-		Owner: func(e *Event) uint32 { return e.seq },
-		Connect: func(conn grpc.ClientConnInterface, o driver.Options) driver.Producer[*Event] {
-			return newProducer(conn, f, o)
-		},
-		Read: f.read,
+// Driver returns the feed for [driver.Run]. A read gets the features of one of an event's entities.
+func (f *Feed) Driver() driver.Feed[*Event] {
+	return driver.Feed[*Event]{
+		Next: f.Next, Owner: func(e *Event) uint32 { return e.seq }, Connect: f.newProducer, Call: f.call, Read: f.read,
 	}
 }
 

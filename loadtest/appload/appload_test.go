@@ -126,8 +126,8 @@ const patient = 10 * time.Minute
 
 func send(t *testing.T, f *Feed, conn grpc.ClientConnInterface, events int) *driver.Report {
 	t.Helper()
-	w := f.Workload()
-	w.Feed = &limited{f, events}
+	w := f.Driver()
+	w.Next = (&limited{f, events}).Next
 	r, err := driver.Run(t.Context(), w, driver.Options{Conns: []grpc.ClientConnInterface{conn}, Streams: 2, Window: 4,
 		Reads: 0.01, Drain: patient, GiveUp: patient}, nil)
 	if err != nil {
@@ -138,7 +138,7 @@ func send(t *testing.T, f *Feed, conn grpc.ClientConnInterface, events int) *dri
 
 func verify(t *testing.T, f *Feed, conn grpc.ClientConnInterface, settle time.Duration) *Report {
 	t.Helper()
-	r, err := f.Verify(t.Context(), conn, settle, func(int) {})
+	r, err := f.Verify(t.Context(), conn, settle, func(int, int) {})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -98,7 +98,7 @@ type Report struct {
 // Verify compares the features of the ledger's keys with their events, after the run. It repeats the comparison for up
 // to settle while values are wrong, because entities follow their events. An error means that it could not compare.
 func (f *Feed) Verify(ctx context.Context, conn grpc.ClientConnInterface, settle time.Duration,
-	progress func(keys int),
+	progress func(keys, total int),
 ) (*Report, error) {
 	begin := time.Now()
 	for backoff := (retry.Backoff{Within: settle}); ; {
@@ -122,7 +122,7 @@ type check struct {
 	*Feed
 	Report
 	service  appv1.AppServiceClient
-	progress func(keys int)
+	progress func(keys, total int)
 }
 
 func call[Request, Response any](ctx context.Context, timeout time.Duration,
@@ -142,6 +142,10 @@ func (c *check) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	total := 0
+	for _, n := range c.entities {
+		total += len(n.keys)
+	}
 	for _, n := range c.entities {
 		features, err := c.verifiable(n, app.GetApp().GetActive().GetSpec())
 		if err != nil {
@@ -154,7 +158,7 @@ func (c *check) run(ctx context.Context) error {
 			if err := c.compare(ctx, n, features, keys); err != nil {
 				return err
 			}
-			c.progress(c.Keys)
+			c.progress(c.Keys, total)
 		}
 	}
 	return nil

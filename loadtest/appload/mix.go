@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"slices"
 
@@ -69,9 +68,9 @@ func (f *Feed) LoadCatalogues(ctx context.Context, conn grpc.ClientConnInterface
 	if len(records) == 0 {
 		return nil
 	}
-	w := f.Workload()
-	w.Feed = &records
-	r, err := driver.Run(ctx, w, driver.Options{Conns: []grpc.ClientConnInterface{conn}, Streams: 1, Window: 8}, nil)
+	feed := f.Driver()
+	feed.Next = driver.Each(records)
+	r, err := driver.Run(ctx, feed, driver.Options{Conns: []grpc.ClientConnInterface{conn}, Streams: 1, Window: 8}, nil)
 	if err != nil {
 		return fmt.Errorf("load the catalogue: %w", err)
 	}
@@ -83,7 +82,7 @@ func (f *Feed) LoadCatalogues(ctx context.Context, conn grpc.ClientConnInterface
 	return nil
 }
 
-func (f *Feed) catalogues() (records eventList) {
+func (f *Feed) catalogues() (records []*Event) {
 	if f.replay != nil {
 		for _, row := range f.replay.catalogue {
 			e := &Event{prepared: true}
@@ -105,17 +104,4 @@ func (f *Feed) catalogues() (records eventList) {
 		}
 	}
 	return records
-}
-
-// eventList is a feed that ends.
-type eventList []*Event
-
-// Next returns io.EOF after the last event.
-func (l *eventList) Next() (*Event, error) {
-	if len(*l) == 0 {
-		return nil, io.EOF
-	}
-	e := (*l)[0]
-	*l = (*l)[1:]
-	return e, nil
 }

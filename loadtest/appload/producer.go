@@ -60,10 +60,10 @@ type request struct {
 	indexes []int // in the batch
 }
 
-func newProducer(conn grpc.ClientConnInterface, feed *Feed, o driver.Options) *producer {
-	p := &producer{service: appv1.NewAppServiceClient(conn), feed: feed, id: rand.Text(), giveUp: o.GiveUp,
+func (f *Feed) newProducer(conn grpc.ClientConnInterface, o driver.Options) driver.Producer[*Event] {
+	p := &producer{service: appv1.NewAppServiceClient(conn), feed: f, id: rand.Text(), giveUp: o.GiveUp,
 		window: make(chan struct{}, o.Window), ranks: make(chan struct{}, maxRanks),
-		pending: make(chan *request, o.Window*len(feed.spec.Events))}
+		pending: make(chan *request, o.Window*len(f.spec.Events))}
 	p.stream = &appstream.Client{Service: p.service, RetryFor: o.GiveUp, OnBreak: func() { p.reconnects.Add(1) }}
 	p.ctx, p.stop = context.WithCancelCause(context.Background())
 	p.running.Go(p.run)
@@ -172,7 +172,7 @@ func (p *producer) Close() error {
 	return nil
 }
 
-// Stats implements [driver.Producer].
+// Stats reports the reconnects to the driver.
 func (p *producer) Stats() client.Stats { return client.Stats{Reconnects: p.reconnects.Load()} }
 
 func (p *producer) run() {

@@ -25,7 +25,7 @@ func TestVerifyObeysTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &Feed{spec: &appv1.Spec{}, o: Options{Timeout: 3 * time.Second}}
 		begin := time.Now()
-		_, err := f.Verify(t.Context(), frozenNode{}, time.Minute, func(int) {})
+		_, err := f.Verify(t.Context(), frozenNode{}, time.Minute, func(int, int) {})
 		if err == nil || time.Since(begin) != f.o.Timeout {
 			t.Errorf("got %v after %v", err, time.Since(begin))
 		}

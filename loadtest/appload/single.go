@@ -9,7 +9,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/granary-dev/granary/client"
-	"github.com/granary-dev/granary/loadtest/driver"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
@@ -19,33 +18,22 @@ type service interface {
 	Rank(context.Context, *appv1.RankRequest, ...grpc.CallOption) (*appv1.RankResponse, error)
 }
 
-// SingleCalls returns the feed as a workload of [driver.Callers], which wait up to a deadline. They use gRPC if
-// overHTTP is nil.
-func (f *Feed) SingleCalls(deadline time.Duration, overHTTP *HTTP) driver.Workload[*Event] {
-	w := f.Workload()
-	w.Connect = driver.Callers(func(ctx context.Context, conn grpc.ClientConnInterface, e *Event) client.BatchResult {
-		ctx, cancel := context.WithTimeout(ctx, deadline)
-		defer cancel()
-		var s service = appv1.NewAppServiceClient(conn)
-		if overHTTP != nil {
-			s = overHTTP
-		}
-		result := client.BatchResult{Events: 1}
-		duplicate, err := f.call(ctx, s, e)
-		if code := status.Code(err); code == codes.DeadlineExceeded || code == codes.Canceled {
-			err = client.ErrUnknown
-		}
-		if err != nil {
-			result.Exceptions = []client.Exception{{Err: err}}
-		} else if duplicate {
-			result.Duplicates = 1
-		}
-		return result
-	})
-	return w
+// call sends an event in a call of its own.
+func (f *Feed) call(ctx context.Context, conn grpc.ClientConnInterface, e *Event) (duplicate bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, f.o.Deadline)
+	defer cancel()
+	var s service = appv1.NewAppServiceClient(conn)
+	if f.o.HTTP != nil {
+		s = f.o.HTTP
+	}
+	duplicate, err = f.sendTo(ctx, s, e)
+	if code := status.Code(err); code == codes.DeadlineExceeded || code == codes.Canceled {
+		err = client.ErrUnknown
+	}
+	return duplicate, err
 }
 
-func (f *Feed) call(ctx context.Context, s service, e *Event) (duplicate bool, _ error) {
+func (f *Feed) sendTo(ctx context.Context, s service, e *Event) (duplicate bool, _ error) {
 	f.prepare(e)
 	if e.kind.ranker != nil {
 		response, err := s.Rank(ctx, f.rankRequest(e))

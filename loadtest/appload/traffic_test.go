@@ -67,10 +67,11 @@ func apply(t *testing.T, c *testapp.Client, files map[string]string) *appv1.Spec
 // callEach sends events as single calls, few enough at a time that labels find answered events.
 func callEach(t *testing.T, f *Feed, conn grpc.ClientConnInterface, overHTTP *HTTP, events int) *driver.Report {
 	t.Helper()
-	w := f.SingleCalls(patient, overHTTP)
-	w.Feed = &limited{f, events}
-	r, err := driver.Run(t.Context(), w, driver.Options{Conns: []grpc.ClientConnInterface{conn}, Streams: 1, Batch: 1,
-		Window: 16, Drain: patient}, nil)
+	f.o.Deadline, f.o.HTTP = patient, overHTTP
+	w := f.Driver()
+	w.Next = (&limited{f, events}).Next
+	r, err := driver.Run(t.Context(), w, driver.Options{Conns: []grpc.ClientConnInterface{conn}, Callers: 16,
+		Drain: patient}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

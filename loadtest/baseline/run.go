@@ -59,7 +59,8 @@ func Run(ctx context.Context, o Options) (report *Report, err error) {
 	return report, nil
 }
 
-// load is the client's side: requests made beforehand, and what comes of sending them.
+// load is the client's side: requests made beforehand, and what comes of sending them. It does not use package driver,
+// whose bookkeeping would add about half to this client's CPU time and so lower the bound.
 type load struct {
 	o        Options
 	conns    []*grpc.ClientConn

@@ -79,7 +79,7 @@ type Crowd struct {
 	history  workload.History
 	counts   workload.Totals
 	latency  *hdrhistogram.Histogram // of what was done, in microseconds
-	refusals map[string]int
+	refusals map[string]uint64
 	known    int              // answers that said: done before
 	told     map[uint64]place // where a value is, as its client was told
 	wrong    []string         // answers that no correct cluster gives
@@ -104,7 +104,7 @@ func New(o Options) (*Crowd, error) {
 	return &Crowd{
 		o: o, workload: workload.New(workload.Options{Seed: o.Seed, Clients: o.Clients, Grains: o.Grains, Prefix: o.Run + "-"}),
 		latency:  hdrhistogram.New(1, time.Hour.Microseconds(), 3),
-		refusals: map[string]int{}, told: map[uint64]place{}, accused: map[string]int{},
+		refusals: map[string]uint64{}, told: map[uint64]place{}, accused: map[string]int{},
 	}, nil
 }
 

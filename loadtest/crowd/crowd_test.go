@@ -197,7 +197,7 @@ func TestCutAndDown(t *testing.T) {
 	}}
 	down.ClientConnInterface = conn
 	r := run(t, down, 3, 500)
-	if !r.Clean() || r.Unknown == 0 || r.Known < r.Unknown/2 || r.Refusals["Unavailable"] != r.Unknown {
+	if !r.Clean() || r.Unknown == 0 || r.Known < r.Unknown/2 || int(r.Refusals["Unavailable"]) != r.Unknown {
 		t.Errorf("%+v", r)
 	}
 }

@@ -3,10 +3,11 @@ package crowd
 import (
 	"fmt"
 
-	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	spb "google.golang.org/genproto/googleapis/rpc/status"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/granary-dev/granary/loadtest/driver"
 )
 
 // refusal is why something was not answered with success: a status, and its reason if a node gave it.
@@ -20,13 +21,7 @@ func refusalOf(err error) refusal { return refusalOfStatus(status.Convert(err).P
 
 func refusalOfStatus(s *spb.Status) refusal {
 	st := status.FromProto(s)
-	r := refusal{code: st.Code(), message: st.Message()}
-	for _, d := range st.Details() {
-		if info, ok := d.(*errdetails.ErrorInfo); ok {
-			r.reason = info.GetReason()
-		}
-	}
-	return r
+	return refusal{st.Code(), driver.Reason(st), st.Message()}
 }
 
 func (r refusal) String() string { return fmt.Sprintf("%v %s: %s", r.code, r.reason, r.message) }

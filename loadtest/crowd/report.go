@@ -27,7 +27,7 @@ type Report struct {
 	Resent     uint64 `json:"resent"`
 	Reconnects uint64 `json:"reconnects"`
 	// Refusals of single events and reads, by reason.
-	Refusals map[string]int `json:"refusals,omitempty"`
+	Refusals map[string]uint64 `json:"refusals,omitempty"`
 	// Latency of what was done.
 	Latency Latency `json:"latency"`
 	// Grains read back, the Values in their lists, the sends they Received, and SecondOpinions of porcupine.

@@ -6,13 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
-	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
 
 	"github.com/granary-dev/granary/client"
-	"github.com/granary-dev/granary/internal/retry"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
 )
@@ -36,7 +35,7 @@ type AskOptions struct {
 
 // AskReport is what came of asking.
 type AskReport struct {
-	// Asked and Answered count asks; Failed counts others by what they were told.
+	// Asked and Answered count asks; Failed counts others by "CODE REASON".
 	Asked    uint64            `json:"asked"`
 	Answered uint64            `json:"answered"`
 	Failed   map[string]uint64 `json:"failed,omitempty"`
@@ -46,48 +45,35 @@ type AskReport struct {
 	Latency Latency `json:"latency"`
 }
 
-// Ask asks accounts to authorize payments.
-// It is an open loop: an ask is due whether those before it are answered or not. It ends with ctx, and waits for the
-// answers that are due by then.
+// maxAsks bounds the asks in flight. Further ones wait, which counts as latency.
+const maxAsks = 100_000
+
+// Ask asks accounts to authorize payments, in an open loop. It ends with ctx, and then waits for the answers.
 func Ask(ctx context.Context, o AskOptions) (*AskReport, error) {
-	if len(o.Conns) == 0 || o.Rate <= 0 || o.Accounts < 1 || o.Terminals < 1 {
-		return nil, errors.New("driver: asks require connections, a rate, accounts and terminals")
+	if o.Rate <= 0 || o.Accounts < 1 || o.Terminals < 1 {
+		return nil, errors.New("asks require a rate, accounts and terminals")
 	}
-	r := &AskReport{Failed: map[string]uint64{}}
-	latency := newHistogram()
-	var mu sync.Mutex
-	var asking sync.WaitGroup
-	start, run := time.Now(), rand.Text()[:6] // an account recognizes the ids of an earlier run
-	for i := 0; ; i++ {
-		due := start.Add(time.Duration(float64(i) / o.Rate * float64(time.Second)))
-		if !retry.Sleep(ctx, time.Until(due)) {
-			asking.Wait()
-			r.Latency = latencyOf(latency)
-			return r, nil
+	var degraded atomic.Uint64
+	run := rand.Text()[:6] // an account recognizes the ids of an earlier run
+	call := func(ctx context.Context, conn grpc.ClientConnInterface, i int) (bool, error) {
+		var d accountv1.Decision
+		err := o.ask(ctx, conn, i, run, &d)
+		if d.Degraded {
+			degraded.Add(1)
 		}
-		r.Asked++
-		asking.Go(func() {
-			var d accountv1.Decision
-			err := o.ask(context.WithoutCancel(ctx), i, run, &d)
-			mu.Lock()
-			defer mu.Unlock()
-			if err != nil {
-				r.Failed[err.Error()]++
-				return
-			}
-			if r.Answered++; d.Degraded {
-				r.Degraded++
-			}
-			if due.Sub(start) < o.WarmUp {
-				return
-			}
-			record(latency, time.Since(due), 1)
-		})
+		return false, err
 	}
+	r, err := Run(ctx, Feed[int]{Next: Sequence(0), Call: call},
+		Options{Conns: o.Conns, Rate: o.Rate, WarmUp: o.WarmUp, Callers: maxAsks}, nil)
+	if r == nil {
+		return nil, err
+	}
+	return &AskReport{r.Sent, r.Acknowledged, r.Refusals, degraded.Load(), r.Latency}, nil
 }
 
-func (o *AskOptions) ask(ctx context.Context, i int, run string, d *accountv1.Decision) (err error) {
-	conn, key := o.Conns[i%len(o.Conns)], strconv.Itoa(o.First+i%o.Accounts)
+func (o *AskOptions) ask(ctx context.Context, conn grpc.ClientConnInterface, i int, run string, d *accountv1.Decision,
+) (err error) {
+	key := strconv.Itoa(o.First + i%o.Accounts)
 	if o.Plain {
 		_, err = client.Ask(ctx, conn, "probe/"+key, &probev1.Measured{Amount: 1}, nil)
 		return err

@@ -7,8 +7,6 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
-
-	"github.com/granary-dev/granary/client"
 )
 
 // slowFeed takes a time for each event.
@@ -42,17 +40,17 @@ func TestEveryDueEventIsAccountedFor(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				frozen := time.Now().Add(4 * time.Second)
-				w := Workload[int]{Feed: slowFeed(c.feed), Owner: func(int) uint32 { return 0 }}
+				w := Feed[int]{Next: slowFeed(c.feed).Next}
 				w.Read = func(context.Context, grpc.ClientConnInterface, int) error { return nil }
-				w.Connect = Callers(func(context.Context, grpc.ClientConnInterface, int) client.BatchResult {
+				w.Call = func(context.Context, grpc.ClientConnInterface, int) (bool, error) {
 					if time.Since(frozen) > -ms {
 						time.Sleep(time.Until(frozen.Add(c.stall)))
 					}
 					time.Sleep(c.latency)
-					return client.BatchResult{Events: 1}
-				})
+					return false, nil
+				}
 				o := c.o
-				o.Conns, o.For, o.Streams, o.Batch, o.Window = make([]grpc.ClientConnInterface, 1), 10*time.Second, 1, 1, 10
+				o.Conns, o.For, o.Callers = make([]grpc.ClientConnInterface, 1), 10*time.Second, 10
 				r, err := Run(t.Context(), w, o, nil)
 				if err != nil {
 					t.Fatal(err)

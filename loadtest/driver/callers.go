@@ -3,73 +3,148 @@ package driver
 import (
 	"context"
 	"errors"
+	"fmt"
+	"io"
 	"sync"
+	"sync/atomic"
+	"time"
 
-	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/status"
 
 	"github.com/granary-dev/granary/client"
+	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
-// Call sends one event and returns its outcome.
-type Call[T any] func(context.Context, grpc.ClientConnInterface, T) client.BatchResult
+// Call sends one item. An error counts as a refusal, unless it is [client.ErrUnknown].
+type Call[T any] func(context.Context, grpc.ClientConnInterface, T) (duplicate bool, err error)
 
-// callers is a [Producer] that makes concurrent unary calls, over all connections in turn.
+// callers send a feed as unary calls, over all connections in turn. Each takes its next item itself, because passing it
+// through a lane's goroutines costs about a fifth more CPU per call.
 type callers[T any] struct {
-	call    Call[T]
-	conns   []grpc.ClientConnInterface
-	count   int64
-	idle    *semaphore.Weighted
-	sent    int
-	ctx     context.Context
-	stop    context.CancelFunc
+	*run[T]
+	// calls is the context of the calls, which outlast the sending.
+	calls   context.Context
+	abandon context.CancelFunc
+	// end stops the sending. Its cause is io.EOF if that is complete.
+	end     context.CancelCauseFunc
 	running sync.WaitGroup
+	busy    atomic.Int64
+
+	// turn has a token while a caller waits for the next item's time. It guards the feed and the fields below.
+	turn          chan struct{}
+	schedule      *schedule
+	mix           mix[T]
+	started, sent int
 }
 
-// Callers returns a [Workload.Connect] for a run with one stream and batches of one event. Options.Window is then the
-// number of calls in flight.
-func Callers[T any](call Call[T]) func(grpc.ClientConnInterface, Options) Producer[T] {
-	return func(_ grpc.ClientConnInterface, o Options) Producer[T] {
-		c := &callers[T]{call: call, conns: o.Conns, count: int64(o.Window)}
-		c.idle = semaphore.NewWeighted(c.count)
-		c.ctx, c.stop = context.WithCancel(context.Background())
-		return c
-	}
-}
-
-// Send implements [Producer].
-func (c *callers[T]) Send(ctx context.Context, batch []T, done func(client.BatchResult)) error {
-	if len(batch) != 1 {
-		return errors.New("single calls cannot be batched")
-	}
-	err := c.idle.Acquire(ctx, 1)
-	if err != nil {
+// send returns when no further call will start.
+func (c *callers[T]) send(ctx context.Context, s *schedule) error {
+	c.calls, c.abandon = context.WithCancel(context.Background())
+	ctx, c.end = context.WithCancelCause(ctx)
+	c.turn, c.schedule, c.mix = make(chan struct{}, 1), s, newMix[T](c.o)
+	c.start(ctx)
+	<-ctx.Done()
+	c.turn <- struct{}{}
+	if err := context.Cause(ctx); !errors.Is(err, io.EOF) {
 		return err
 	}
-	conn := c.conns[c.sent%len(c.conns)]
-	c.sent++
-	c.running.Go(func() {
-		defer c.idle.Release(1)
-		done(c.call(c.ctx, conn, batch[0]))
-	})
 	return nil
 }
 
-// Flush implements [Producer].
-func (c *callers[T]) Flush(ctx context.Context) error {
-	err := c.idle.Acquire(ctx, c.count)
-	if err == nil {
-		c.idle.Release(c.count)
-	}
-	return err
+// start adds a caller.
+func (c *callers[T]) start(ctx context.Context) {
+	c.started++
+	c.running.Go(func() {
+		for {
+			select {
+			case c.turn <- struct{}{}:
+			case <-ctx.Done():
+				return
+			}
+			item, at, err := c.take(ctx)
+			conn := c.o.Conns[c.sent%len(c.o.Conns)]
+			if err != nil {
+				c.end(err)
+				<-c.turn
+				return
+			}
+			<-c.turn
+			result := c.call(conn, item)
+			c.tally.answer(at.span, time.Since(at.due), result)
+			if c.busy.Add(-1) == int64(c.o.Callers-1) {
+				c.tally.pressure.release()
+			}
+		}
+	})
 }
 
-// Close implements [Producer].
-func (c *callers[T]) Close() error {
-	c.stop()
+// take waits until the next item is due, and counts it as sent. It leaves a caller for the item after it, if it may.
+func (c *callers[T]) take(ctx context.Context) (item T, at slot, err error) {
+	item, err = c.feed.Next()
+	c.schedule.feedEnded = c.schedule.feedEnded || errors.Is(err, io.EOF)
+	if err != nil {
+		return item, at, fmt.Errorf("event feed: %w", err)
+	}
+	if c.schedule.batchSize() == 0 {
+		return item, at, io.EOF
+	}
+	at = c.schedule.take(1)
+	if err := c.tally.await(ctx, at, 1); err != nil {
+		return item, at, err
+	}
+	for _, next := range c.mix.reads([]T{item}, at) {
+		c.queueRead(ctx, next)
+	}
+	if at.unpaced {
+		at.due = time.Now()
+	} else {
+		c.tally.sentPaced.Add(1)
+	}
+	c.tally.sent.Add(1)
+	c.sent++
+	switch int(c.busy.Add(1)) {
+	case c.o.Callers:
+		c.tally.pressure.hold()
+	case c.started:
+		c.start(ctx)
+	}
+	return item, at, nil
+}
+
+func (c *callers[T]) call(conn grpc.ClientConnInterface, item T) client.BatchResult {
+	call := c.feed.Call
+	if call == nil {
+		call = c.publish
+	}
+	result := client.BatchResult{Events: 1}
+	duplicate, err := call(c.calls, conn, item)
+	if err != nil {
+		result.Exceptions = []client.Exception{{Err: err}}
+	} else if duplicate {
+		result.Duplicates = 1
+	}
+	return result
+}
+
+// publish is the default call. A failure ends the run, and the event may or may not be journaled.
+func (c *callers[T]) publish(ctx context.Context, conn grpc.ClientConnInterface, item T) (duplicate bool, _ error) {
+	request := &granaryv1.PublishRequest{Events: c.feed.Events(c.o.Source, []T{item})}
+	response, err := granaryv1.NewEventServiceClient(conn).Publish(ctx, request)
+	if err == nil {
+		err = status.ErrorProto(response.GetResults()[0].GetStatus())
+	}
+	if err != nil {
+		c.end(err)
+		return false, client.ErrUnknown
+	}
+	return false, nil
+}
+
+// drain waits for the calls, and cancels those that outlast ctx.
+func (c *callers[T]) drain(ctx context.Context) error {
+	defer c.abandon()
+	defer context.AfterFunc(ctx, c.abandon)()
 	c.running.Wait()
 	return nil
 }
-
-// Stats implements [Producer]. Unary calls have no stream that could reconnect.
-func (c *callers[T]) Stats() client.Stats { return client.Stats{} }

@@ -1,13 +1,14 @@
-// Package driver sends a workload through the published client and measures how it is received.
+// Package driver sends a feed through the published client and measures how it is received.
 //
 // With a rate it is an open loop: every batch has a time at which it should be sent, and latency is counted from that
 // time, so that a cluster that stalls cannot make the load wait and the figures look better. Without a rate it sends as
-// fast as the window lets it. The package may import client, the workloads, ledger and proto. It knows nothing of nodes.
+// fast as the window lets it. It knows nothing of nodes, or of any workload.
 //
 // Invariant: all events of one owner (an account, a user) go through one stream, in the order of the feed.
 package driver
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -50,6 +51,9 @@ type Options struct {
 	Batch int
 	// Window is the number of batches that a stream may leave unanswered, 1 to 256; default 64.
 	Window int
+	// Callers, if positive, sends each event in a call of its own, with up to this many in flight and in no particular
+	// order. It replaces Streams, Batch and Window, and keeps nothing for a ledger.
+	Callers int
 	// Source of the events. Default: "loadtest/" and something random, so that runs can be told apart.
 	Source string
 	// Drain is how long to wait for answers when all is sent; default 30 s. What is unanswered then counts as unknown.
@@ -59,8 +63,6 @@ type Options struct {
 	GiveUp time.Duration
 	// Every is the time between two calls of progress, and the resolution of the timeline; default 1 s.
 	Every time.Duration
-	// Remember bounds what is kept for the ledger.
-	Remember ledger.SentOptions
 	// Forget keeps nothing for the ledger: Report.Ledger is nil.
 	Forget bool
 }
@@ -182,40 +184,44 @@ type Interval struct {
 	Errors uint64 `json:"errors,omitempty"`
 }
 
-// Run sends the workload's feed. It ends when the feed or the time does, or the context, and returns the report also then;
-// an error means that the run could not be made or was given up, and comes with the report of what was done until then.
-// progress may be nil; it is called by one goroutine at a time, and once more at the end.
-func Run[T any](ctx context.Context, w Workload[T], o Options, progress func(Progress)) (*Report, error) {
-	o, err := o.check(w.Feed != nil)
+// Run sends a feed until it ends, or the time or the context does. The report is nil if the run could not start. With
+// any other error, it covers what was done until then. progress may be nil; one goroutine at a time calls it, and the
+// last call follows the last answer.
+func Run[T any](ctx context.Context, feed Feed[T], o Options, progress func(Progress)) (*Report, error) {
+	o, err := o.check(cmp.Or(feed.MaxBatch, client.MaxBatchEvents))
 	if err != nil {
-		return nil, fmt.Errorf("driver: %w", err)
+		return nil, err
 	}
 	if progress == nil {
 		progress = func(Progress) {}
 	}
-	r, err := newRun(w, o)
+	r, err := newRun(feed, o)
 	if err != nil {
-		return nil, fmt.Errorf("driver: %w", err)
+		return nil, err
 	}
-	if err := r.run(ctx, progress); err != nil {
-		return r.report(), fmt.Errorf("driver: %w", err)
-	}
-	return r.report(), nil
+	err = r.run(ctx, progress)
+	return r.report(), err
 }
 
-func (o Options) check(fed bool) (Options, error) {
+// NewRunID returns a name that tells a run's events from those of others.
+func NewRunID() string { return strings.ToLower(rand.Text()[:12]) }
+
+func (o Options) check(maxBatch int) (Options, error) {
+	if o.Callers > 0 {
+		o.Streams, o.Batch, o.Window, o.Forget = 1, 1, o.Callers, true
+	}
 	defaults.Set(&o.Streams, 4)
 	defaults.Set(&o.Batch, 100)
 	defaults.Set(&o.Window, 64)
 	defaults.Set(&o.Drain, 30*time.Second)
 	defaults.Set(&o.GiveUp, time.Minute)
 	defaults.Set(&o.Every, time.Second)
-	defaults.Set(&o.Source, "loadtest/"+strings.ToLower(rand.Text()[:12]))
+	defaults.Set(&o.Source, "loadtest/"+NewRunID())
 	switch {
 	case len(o.Conns) == 0:
 		return o, errors.New("no connection given")
-	case !fed:
-		return o, errors.New("no event feed given")
+	case o.Callers > 0 && o.Profile.HasBatchSize():
+		return o, errors.New("single calls cannot be batched")
 	case !(o.Rate >= 0) || math.IsInf(o.Rate, 1):
 		return o, fmt.Errorf("invalid rate: %v events per second", o.Rate)
 	case len(o.Profile.phases) > 0 && (o.Rate != 0 || o.For == 0):
@@ -224,8 +230,8 @@ func (o Options) check(fed bool) (Options, error) {
 		return o, fmt.Errorf("the fraction of reads must be from 0 to %v, got %v", MaxReads, o.Reads)
 	case o.Streams < 1:
 		return o, fmt.Errorf("streams must be at least 1, got %d", o.Streams)
-	case o.Batch < 1 || o.Batch > client.MaxBatchEvents:
-		return o, fmt.Errorf("a batch must have 1 to %d events, got %d", client.MaxBatchEvents, o.Batch)
+	case o.Batch < 1 || o.Batch > maxBatch:
+		return o, fmt.Errorf("a batch must have 1 to %d events, got %d", maxBatch, o.Batch)
 	case o.For < 0 || o.WarmUp < 0 || o.Drain < 0 || o.Every < 0 || o.GiveUp < 0:
 		return o, errors.New("durations must not be negative")
 	}

@@ -29,7 +29,7 @@ func TestRunAndLedger(t *testing.T) {
 			conns := f.serve(t)
 			want := count(generated(5))
 			var last Progress
-			r, err := Run(t.Context(), Transactions(generated(5)), Options{Conns: conns, Streams: 3, Batch: 20}, func(p Progress) { last = p })
+			r, err := Run(t.Context(), feedOf(generated(5)), Options{Conns: conns, Streams: 3, Batch: 20}, func(p Progress) { last = p })
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -43,7 +43,7 @@ func TestRunAndLedger(t *testing.T) {
 			if last.Acknowledged != want || last.Reconnects != r.Reconnects {
 				t.Errorf("last progress %+v", last)
 			}
-			l, err := ledger.Check(t.Context(), conns[0], r.Ledger, ledger.Options{})
+			l, err := ledger.Check(t.Context(), conns[0], ledger.Transactions(), r.Ledger, ledger.Options{})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -62,11 +62,11 @@ func TestLedgerNoticesLoss(t *testing.T) {
 	f := newFakeCluster()
 	f.lose = true
 	conns := f.serve(t)
-	r, err := Run(t.Context(), Transactions(generated(3)), Options{Conns: conns, Streams: 1}, nil)
+	r, err := Run(t.Context(), feedOf(generated(3)), Options{Conns: conns, Streams: 1}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	l, err := ledger.Check(t.Context(), conns[0], r.Ledger, ledger.Options{})
+	l, err := ledger.Check(t.Context(), conns[0], ledger.Transactions(), r.Ledger, ledger.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -79,7 +79,7 @@ func TestLedgerNoticesLoss(t *testing.T) {
 func TestRate(t *testing.T) {
 	conns := newFakeCluster().serve(t)
 	feed := transactions.Plain(transactions.Generate(transactions.Parameters{Customers: 100}))
-	r, err := Run(t.Context(), Transactions(feed), Options{Conns: conns, Rate: 2_000, For: 500 * time.Millisecond, Batch: 10, Forget: true}, nil)
+	r, err := Run(t.Context(), feedOf(feed), Options{Conns: conns, Rate: 2_000, For: 500 * time.Millisecond, Batch: 10, Forget: true}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -93,7 +93,7 @@ func TestStallShows(t *testing.T) {
 	f := newFakeCluster()
 	f.pause = 300 * time.Millisecond
 	feed := transactions.Plain(transactions.Generate(transactions.Parameters{Customers: 100}))
-	r, err := Run(t.Context(), Transactions(feed), Options{
+	r, err := Run(t.Context(), feedOf(feed), Options{
 		Conns: f.serve(t), Rate: 1_000, For: 500 * time.Millisecond, Batch: 10, Streams: 1,
 	}, nil)
 	if err != nil {
@@ -121,14 +121,14 @@ func TestOutcomes(t *testing.T) {
 			for n := range 10 {
 				feed.transactions = append(feed.transactions, transactions.Transaction{ID: uint64(n), Cents: int64(n % 5)})
 			}
-			r, err := Run(t.Context(), Transactions(transactions.Plain(feed)), Options{Conns: conns}, nil)
+			r, err := Run(t.Context(), feedOf(transactions.Plain(feed)), Options{Conns: conns}, nil)
 			if err != nil {
 				t.Fatal(err)
 			}
 			if r.Sent != 10 || r.Acknowledged != 8 || r.Refused != 2 || r.Refusals[test.key] != 2 {
 				t.Errorf("%+v", r)
 			}
-			l, err := ledger.Check(t.Context(), conns[0], r.Ledger, ledger.Options{})
+			l, err := ledger.Check(t.Context(), conns[0], ledger.Transactions(), r.Ledger, ledger.Options{})
 			if err != nil || !l.OK() || l.Folded != 8 || l.Refused != 2 {
 				t.Errorf("%v %+v", err, l)
 			}
@@ -141,7 +141,7 @@ func TestUnknown(t *testing.T) {
 	f := newFakeCluster()
 	f.silent = true
 	conns := f.serve(t)
-	r, err := Run(t.Context(), Transactions(generated(3)), Options{
+	r, err := Run(t.Context(), feedOf(generated(3)), Options{
 		Conns: conns, For: 300 * time.Millisecond, Drain: 50 * time.Millisecond, Streams: 1, Window: 2, Batch: 10,
 	}, nil)
 	if err != nil {
@@ -150,7 +150,7 @@ func TestUnknown(t *testing.T) {
 	if r.Sent != 20 || r.Unknown != 20 || r.Acknowledged != 0 {
 		t.Errorf("a window of 2 batches of 10: %+v", r)
 	}
-	l, err := ledger.Check(t.Context(), conns[0], r.Ledger, ledger.Options{})
+	l, err := ledger.Check(t.Context(), conns[0], ledger.Transactions(), r.Ledger, ledger.Options{})
 	if err != nil || !l.OK() || l.Unknown != 20 || l.Folded != 20 {
 		t.Errorf("%v %+v", err, l)
 	}
@@ -175,7 +175,7 @@ func TestEndsEarly(t *testing.T) {
 		}, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r, err := Run(test.ctx, Transactions(test.feed), test.o, nil)
+			r, err := Run(test.ctx, feedOf(test.feed), test.o, nil)
 			if err == nil || test.want != nil && !errors.Is(err, test.want) || r == nil {
 				t.Errorf("got %+v, %v", r, err)
 			}
@@ -186,19 +186,15 @@ func TestEndsEarly(t *testing.T) {
 func TestRefusedOptions(t *testing.T) {
 	conns := newFakeCluster().serve(t)
 	for want, o := range map[string]Options{
-		"connection":    {},
-		"no event feed": {Conns: conns},
-		"rate":          {Conns: conns, Rate: -1},
-		"streams":       {Conns: conns, Streams: -1},
-		"batch":         {Conns: conns, Batch: 1001},
-		"Window":        {Conns: conns, Window: 257},
-		"negative":      {Conns: conns, For: -1},
+		"connection": {},
+		"batched":    {Conns: conns, Callers: 1, Profile: profileOf(t, "step:1x5"), For: 1},
+		"rate":       {Conns: conns, Rate: -1},
+		"streams":    {Conns: conns, Streams: -1},
+		"batch":      {Conns: conns, Batch: 1001},
+		"Window":     {Conns: conns, Window: 257},
+		"negative":   {Conns: conns, For: -1},
 	} {
-		feed := generated(1)
-		if want == "no event feed" {
-			feed = nil
-		}
-		if _, err := Run(t.Context(), Transactions(feed), o, nil); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := Run(t.Context(), feedOf(generated(1)), o, nil); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want something with %q", err, want)
 		}
 	}
@@ -210,7 +206,7 @@ func TestWarmUp(t *testing.T) {
 	conns := f.serve(t)
 	feed := transactions.Plain(transactions.Generate(transactions.Parameters{Customers: 100}))
 	o := Options{Conns: conns, Rate: 1000, Batch: 10, WarmUp: 600 * time.Millisecond, For: 400 * time.Millisecond}
-	r, err := Run(t.Context(), Transactions(feed), o, nil)
+	r, err := Run(t.Context(), feedOf(feed), o, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -223,7 +219,7 @@ func TestWarmUp(t *testing.T) {
 	o.For, o.WarmUp = 100*time.Millisecond, time.Hour
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
-	if r, err := Run(ctx, Transactions(feed), o, nil); r == nil || r.Acknowledged == 0 || r.Rate != 0 || r.Latency.Max != 0 {
+	if r, err := Run(ctx, feedOf(feed), o, nil); r == nil || r.Acknowledged == 0 || r.Rate != 0 || r.Latency.Max != 0 {
 		t.Errorf("a run that ends while it warms up: %+v, %v", r, err)
 	}
 }
@@ -232,18 +228,19 @@ func TestLedgerOfAnyKind(t *testing.T) {
 	f := newFakeCluster()
 	f.lose = true
 	conns := f.serve(t)
-	w := Transactions(generated(3))
+	w := feedOf(generated(3))
 	w.Note = func(h transactions.Happening) ledger.Note { return ledger.NoteEvent(w.Owner(h), h.Transaction.ID) }
 	r, err := Run(t.Context(), w, Options{Conns: conns, Streams: 1}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	name := func(n uint32) string { return "account/" + strconv.Itoa(int(n)) }
-	l, err := ledger.CheckEvents(t.Context(), conns[0], r.Ledger, ledger.Options{}, name)
+	l, err := ledger.Check(t.Context(), conns[0], ledger.Events(name), r.Ledger, ledger.Options{})
 	if err != nil || l.Missing == 0 || l.Missing != r.Sent/100 || l.Folded != r.Sent-l.Missing || l.Grains == 0 {
 		t.Errorf("a hundredth of %d events is lost; the ledger says %+v, %v", r.Sent, l, err)
 	}
-	l, err = ledger.CheckEvents(t.Context(), conns[0], r.Ledger, ledger.Options{}, func(uint32) string { return "" })
+	nameless := ledger.Events(func(uint32) string { return "" })
+	l, err = ledger.Check(t.Context(), conns[0], nameless, r.Ledger, ledger.Options{})
 	if err != nil || l.Checked > 0 {
 		t.Errorf("grains without a name were checked: %+v, %v", l, err)
 	}

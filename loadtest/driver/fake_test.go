@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/types/known/anypb"
 
 	"github.com/granary-dev/granary/client"
+	"github.com/granary-dev/granary/loadtest/ledger"
 	"github.com/granary-dev/granary/loadtest/transactions"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 	merchantv1 "github.com/granary-dev/granary/proto/granary/merchant/v1"
@@ -208,5 +209,12 @@ func count(feed transactions.Feed) (n uint64) {
 			return n
 		}
 		n++
+	}
+}
+
+func feedOf(f transactions.Feed) Feed[transactions.Happening] {
+	return Feed[transactions.Happening]{
+		Next: f.Next, Events: transactions.Events, Note: ledger.NoteTransaction,
+		Owner: func(h transactions.Happening) uint32 { return h.Transaction.Customer },
 	}
 }

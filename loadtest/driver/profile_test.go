@@ -19,8 +19,8 @@ func profileOf(t *testing.T, text string) (p Profile) {
 	return p
 }
 
-func endless() Workload[transactions.Happening] {
-	return Transactions(transactions.Plain(transactions.Generate(transactions.Parameters{Customers: 100})))
+func endless() Feed[transactions.Happening] {
+	return feedOf(transactions.Plain(transactions.Generate(transactions.Parameters{Customers: 100})))
 }
 
 func TestScheduleFollowsProfile(t *testing.T) {
@@ -106,7 +106,7 @@ func TestProfileChargesStallToItsPhase(t *testing.T) {
 
 // The sender stalls while the cluster is idle. Timed from the actual send, only the first batch would look slow.
 func TestLatencyCountsFromIntendedTime(t *testing.T) {
-	w := Transactions(generated(2))
+	w := feedOf(generated(2))
 	events, stall := w.Events, sync.OnceFunc(func() { time.Sleep(500 * time.Millisecond) })
 	w.Events = func(source string, some []transactions.Happening) []*granaryv1.Event {
 		stall()
@@ -129,7 +129,7 @@ func TestReadMix(t *testing.T) {
 			f := newFakeCluster()
 			f.readPause = 30 * time.Millisecond
 			o.Conns, o.Reads, o.Batch = f.serve(t), 0.75, 7
-			r, err := Run(t.Context(), Transactions(generated(2)), o, nil)
+			r, err := Run(t.Context(), feedOf(generated(2)), o, nil)
 			if err != nil {
 				t.Fatal(err)
 			}

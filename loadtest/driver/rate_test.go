@@ -14,7 +14,7 @@ func TestRateIncludesAFinalOutage(t *testing.T) {
 	c.begin = time.Now().Add(-time.Second)
 	c.from = c.begin
 	c.sent.Add(200)
-	c.answer(time.Millisecond, client.BatchResult{Events: 100})
+	c.answer(0, time.Millisecond, client.BatchResult{Events: 100})
 	c.read(time.Millisecond, nil)
 	c.read(0, errReadBacklog)
 	c.flushed = 40 // the run waited 30 s for the missing answers
@@ -26,9 +26,9 @@ func TestRateIncludesAFinalOutage(t *testing.T) {
 func TestAShortFinalIntervalJoinsThePreviousOne(t *testing.T) {
 	c := newTally(Options{})
 	c.begin = time.Now().Add(-time.Second)
-	c.answer(time.Millisecond, client.BatchResult{Events: 100})
+	c.answer(0, time.Millisecond, client.BatchResult{Events: 100})
 	c.interval()
-	c.answer(time.Millisecond, client.BatchResult{Events: 100})
+	c.answer(0, time.Millisecond, client.BatchResult{Events: 100})
 	c.reopenInterval(time.Hour)
 	c.interval()
 	if i := c.timeline[0]; len(c.timeline) != 1 || math.Round(i.Rate*i.Seconds) != 200 {
@@ -53,7 +53,7 @@ func TestNoRateExceedsItsTarget(t *testing.T) {
 	} {
 		feed := transactions.Plain(transactions.Generate(transactions.Parameters{Customers: 100}))
 		c.o.Conns, c.o.Streams, c.o.Forget = newFakeCluster().serve(t), 1, true
-		r, err := Run(t.Context(), Transactions(feed), c.o, nil)
+		r, err := Run(t.Context(), feedOf(feed), c.o, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -103,6 +103,6 @@ func (r *run[T]) get(ctx context.Context, conn grpc.ClientConnInterface, next re
 	}
 	ctx, cancel := context.WithTimeout(ctx, r.o.GiveUp)
 	defer cancel()
-	err := r.w.read(ctx, conn, r.o.Source, next.of)
+	err := r.feed.read(ctx, conn, r.o.Source, next.of)
 	r.tally.read(time.Since(next.due), err)
 }

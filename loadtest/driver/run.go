@@ -1,6 +1,7 @@
 package driver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,8 +18,9 @@ import (
 )
 
 // run is one call of [Run]: one goroutine reads the feed and deals it out to lanes, each of which has a producer.
+// A run of single calls has [callers] instead.
 type run[T any] struct {
-	w     Workload[T]
+	feed  Feed[T]
 	o     Options
 	begin time.Time
 	lanes []*lane[T]
@@ -29,9 +31,9 @@ type run[T any] struct {
 	readWindow chan struct{} // holds a token for each unfinished unpaced read
 }
 
-// batch is some happenings of one lane, and when they should be sent.
+// batch is some items of one lane, and when they should be sent.
 type batch[T any] struct {
-	happenings []T
+	items []T
 	slot
 }
 
@@ -52,13 +54,16 @@ type lane[T any] struct {
 	unanswered atomic.Int64 // batches
 }
 
-func newRun[T any](w Workload[T], o Options) (*run[T], error) {
-	r := &run[T]{w: w, o: o, tally: newTally(o)}
-	if !o.Forget && w.Note != nil {
-		r.sent = ledger.NewSent(o.Source, o.Remember)
+func newRun[T any](feed Feed[T], o Options) (*run[T], error) {
+	r := &run[T]{feed: feed, o: o, tally: newTally(o)}
+	if !o.Forget && feed.Note != nil {
+		r.sent = ledger.NewSent(o.Source, ledger.SentOptions{})
+	}
+	if o.Callers > 0 {
+		return r, nil
 	}
 	for i := range o.Streams {
-		producer, err := w.connect(o.Conns[i%len(o.Conns)], o)
+		producer, err := feed.connect(o.Conns[i%len(o.Conns)], o)
 		if err != nil {
 			return nil, errors.Join(err, r.close())
 		}
@@ -89,13 +94,13 @@ func (r *run[T]) run(ctx context.Context, progress func(Progress)) error {
 	defer cancel()
 	stopProgress := r.reportProgress(progress)
 	finishReads := r.startReaders(limited)
-	group, work := errgroup.WithContext(limited)
-	s := &schedule{plan: r.tally.plan, begin: r.begin}
-	group.Go(func() error { return r.deal(work, s) })
-	for _, l := range r.lanes {
-		group.Go(func() error { return l.send(work) })
+	send, drain := r.stream, r.drain
+	if r.o.Callers > 0 {
+		c := &callers[T]{run: r}
+		send, drain = c.send, c.drain
 	}
-	err := group.Wait()
+	s := &schedule{plan: r.tally.plan, begin: r.begin}
+	err := send(limited, s)
 	r.tally.stop(s.dueBy(time.Now()))
 	// A paced batch stands for the time until the next one, so the run does not end with the last send.
 	if err == nil && retry.Sleep(ctx, time.Until(s.end())) {
@@ -108,13 +113,11 @@ func (r *run[T]) run(ctx context.Context, progress func(Progress)) error {
 		err = nil
 	}
 	// Also a run that was called off waits for what is under way: its ledger should leave little open.
-	if drained := r.drain(context.WithoutCancel(ctx)); err == nil {
-		err = drained
-	}
+	draining, giveUp := context.WithTimeout(context.WithoutCancel(ctx), r.o.Drain)
+	defer giveUp()
+	err = cmp.Or(err, drain(draining))
 	finishReads()
-	if closed := r.close(); err == nil {
-		err = closed
-	}
+	err = cmp.Or(err, r.close())
 	stopProgress()
 	return err
 }
@@ -131,6 +134,16 @@ func (r *run[T]) start(ctx context.Context) (context.Context, context.CancelFunc
 		length += min(overtime, r.o.Drain)
 	}
 	return context.WithDeadlineCause(ctx, r.begin.Add(length), errTimeUp)
+}
+
+// stream sends the feed over the lanes.
+func (r *run[T]) stream(ctx context.Context, s *schedule) error {
+	group, ctx := errgroup.WithContext(ctx)
+	group.Go(func() error { return r.deal(ctx, s) })
+	for _, l := range r.lanes {
+		group.Go(func() error { return l.send(ctx) })
+	}
+	return group.Wait()
 }
 
 // deal reads the feed and gives each lane its owners' events, in batches.
@@ -158,7 +171,7 @@ func (r *run[T]) deal(ctx context.Context, s *schedule) error {
 		}
 	}
 	for {
-		h, err := r.w.Feed.Next()
+		h, err := r.feed.Next()
 		if errors.Is(err, io.EOF) {
 			s.feedEnded = true
 			break
@@ -166,7 +179,7 @@ func (r *run[T]) deal(ctx context.Context, s *schedule) error {
 		if err != nil {
 			return fmt.Errorf("event feed: %w", err)
 		}
-		l := r.lanes[laneOf(r.w.Owner(h), len(r.lanes))]
+		l := r.lanes[laneOf(r.feed.Owner(h), len(r.lanes))]
 		l.filling = append(l.filling, h)
 		if more, err := pass(l, false); !more {
 			return err
@@ -197,13 +210,8 @@ func (l *lane[T]) send(ctx context.Context) error {
 
 func (l *lane[T]) publish(ctx context.Context, b batch[T]) error {
 	t := l.run.tally
-	if !retry.Sleep(ctx, time.Until(b.due)) {
-		return ctx.Err()
-	}
-	if !b.unpaced {
-		t.late(time.Since(b.due))
-		t.cover(b.next)
-		t.pressure.handOver(b.due, len(b.happenings))
+	if err := t.await(ctx, b.slot, len(b.items)); err != nil {
+		return err
 	}
 	if l.unanswered.Add(1) > int64(l.run.o.Window) {
 		defer t.pressure.hold()()
@@ -218,33 +226,33 @@ func (l *lane[T]) publish(ctx context.Context, b batch[T]) error {
 	}
 	var note *ledger.Batch
 	if l.notes != nil {
-		notes := make([]ledger.Note, len(b.happenings))
-		for i, h := range b.happenings {
-			notes[i] = l.run.w.Note(h)
+		notes := make([]ledger.Note, len(b.items))
+		for i, h := range b.items {
+			notes[i] = l.run.feed.Note(h)
 		}
 		note = l.notes.Note(notes)
 	}
-	t.sent.Add(uint64(len(b.happenings)))
-	reads := l.mix.reads(b.happenings, b.slot)
-	err := l.producer.Send(ctx, b.happenings, func(result client.BatchResult) {
+	t.sent.Add(uint64(len(b.items)))
+	reads := l.mix.reads(b.items, b.slot)
+	err := l.producer.Send(ctx, b.items, func(result client.BatchResult) {
 		l.unanswered.Add(-1)
 		if b.unpaced {
 			<-l.window
 		}
-		exceptions := t.answerIn(b.span, time.Since(b.due), result)
+		exceptions := t.answer(b.span, time.Since(b.due), result)
 		if note != nil {
 			note.Answer(exceptions)
 		}
 	})
 	if err != nil {
-		t.sent.Add(-uint64(len(b.happenings)))
+		t.sent.Add(-uint64(len(b.items)))
 		if note != nil {
 			note.Withdraw()
 		}
 		return err
 	}
 	if !b.unpaced {
-		t.sentPaced.Add(uint64(len(b.happenings)))
+		t.sentPaced.Add(uint64(len(b.items)))
 	}
 	for _, next := range reads {
 		l.run.queueRead(ctx, next)
@@ -252,10 +260,8 @@ func (l *lane[T]) publish(ctx context.Context, b batch[T]) error {
 	return nil
 }
 
-// drain waits for answers, but not for ever. Running out of time is no error: it shows as unknown outcomes.
+// drain waits for answers until ctx ends. Running out of time is no error: it shows as unknown outcomes.
 func (r *run[T]) drain(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, r.o.Drain)
-	defer cancel()
 	var group errgroup.Group
 	for _, l := range r.lanes {
 		group.Go(func() error {
@@ -302,7 +308,9 @@ func (r *run[T]) reportProgress(progress func(Progress)) (stop func()) {
 func (r *run[T]) reconnects() uint64 {
 	var n uint64
 	for _, l := range r.lanes {
-		n += l.producer.Stats().Reconnects
+		if p, ok := l.producer.(reconnecting); ok {
+			n += p.Stats().Reconnects
+		}
 	}
 	return n
 }
@@ -312,7 +320,7 @@ func (r *run[T]) report() *Report {
 	report.Source, report.Ledger, report.Reconnects = r.o.Source, r.sent, r.reconnects()
 	report.Generator = r.tally.pressure.report(report.Latency)
 	// At full speed, a cluster that is the limit keeps the windows full. A short run cannot fill them.
-	if r.tally.sentPaced.Load() == 0 && len(r.lanes) > 0 && report.Sent > uint64(2*r.o.Streams*r.o.Window*r.o.Batch) {
+	if r.tally.sentPaced.Load() == 0 && report.Sent > uint64(2*r.o.Streams*r.o.Window*r.o.Batch) {
 		report.Generator.Bottleneck = r.tally.pressure.held < r.tally.stopped.Sub(r.begin)/10
 	}
 	return report

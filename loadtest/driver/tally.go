@@ -1,7 +1,9 @@
 package driver
 
 import (
+	"context"
 	"errors"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -12,6 +14,7 @@ import (
 
 	"github.com/granary-dev/granary/client"
 	"github.com/granary-dev/granary/internal/defaults"
+	"github.com/granary-dev/granary/internal/retry"
 	"github.com/granary-dev/granary/loadtest/ledger"
 )
 
@@ -63,10 +66,17 @@ func newTally(o Options) *tally {
 	return t
 }
 
-func (t *tally) late(by time.Duration) {
+// await waits until a batch is due, and records how late it is.
+func (t *tally) await(ctx context.Context, at slot, events int) error {
+	if !retry.Sleep(ctx, time.Until(at.due)) || at.unpaced {
+		return ctx.Err()
+	}
+	t.cover(at.next)
+	t.pressure.handOver(at.due, events)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.mostLate = max(t.mostLate, by)
+	t.mostLate = max(t.mostLate, time.Since(at.due))
+	return nil
 }
 
 // stop ends the sending, when a number of paced events have been due. Unsent events take their reads with them.
@@ -91,13 +101,8 @@ func (t *tally) cover(until time.Time) {
 	}
 }
 
-// answer counts the outcome of a batch and says what each exception means for the ledger.
-func (t *tally) answer(latency time.Duration, r client.BatchResult) []ledger.Exception {
-	return t.answerIn(0, latency, r)
-}
-
-// answerIn is answer for a batch that was scheduled in the given span.
-func (t *tally) answerIn(span int, latency time.Duration, r client.BatchResult) []ledger.Exception {
+// answer counts the outcome of a batch that was scheduled in a span, and says what each exception means for the ledger.
+func (t *tally) answer(span int, latency time.Duration, r client.BatchResult) []ledger.Exception {
 	var exceptions []ledger.Exception
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -149,15 +154,19 @@ func classify(e client.Exception) ledger.Fate {
 	return ledger.Refused
 }
 
-func codeAndReason(err error) string {
-	st := status.Convert(err)
-	what := st.Code().String()
+// Reason returns the machine-readable reason of a status, or "".
+func Reason(st *status.Status) string {
 	for _, d := range st.Details() {
 		if info, ok := d.(*errdetails.ErrorInfo); ok {
-			what += " " + info.GetReason()
+			return info.GetReason()
 		}
 	}
-	return what
+	return ""
+}
+
+func codeAndReason(err error) string {
+	st := status.Convert(err)
+	return strings.TrimSpace(st.Code().String() + " " + Reason(st))
 }
 
 // reopenInterval joins the current interval to the previous one if it is shorter than least. One batch in a sliver of

@@ -26,7 +26,7 @@ type check struct {
 	sent   *Sent
 	grains granaryv1.GrainServiceClient
 
-	w      workload
+	w      Workload
 	owners map[uint32][]Note // what was sent to each owner looked at
 
 	mu       sync.Mutex

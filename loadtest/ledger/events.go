@@ -1,11 +1,8 @@
 package ledger
 
 import (
-	"context"
 	"fmt"
 	"strconv"
-
-	"google.golang.org/grpc"
 
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -13,13 +10,9 @@ import (
 // NoteEvent is the note of an event of any kind whose id is a decimal number.
 func NoteEvent(grain uint32, id uint64) Note { return Note{key: id, owner: grain} }
 
-// CheckEvents is [Check] for the notes of [NoteEvent]. It verifies that each event is journaled once and in order, but
-// knows nothing of payloads, states or sends. name maps a grain's number to its name, or to "" to skip the grain.
-func CheckEvents(
-	ctx context.Context, conn grpc.ClientConnInterface, sent *Sent, o Options, name func(uint32) string,
-) (*Report, error) {
-	return run(ctx, conn, anyKind{name}, sent, o)
-}
+// Events checks the notes of [NoteEvent]. It verifies that each event is journaled once and in order, but knows nothing
+// of payloads, states or sends. name maps a grain's number to its name, or to "" to skip the grain.
+func Events(name func(uint32) string) Workload { return anyKind{name} }
 
 // anyKind is a workload without partners, and its own empty recount.
 type anyKind struct{ name func(uint32) string }

@@ -79,7 +79,7 @@ type Report struct {
 	// Users and Products are the numbers of grains looked at after ratings.
 	Users    int `json:"users,omitempty"`
 	Products int `json:"products,omitempty"`
-	// Grains is the number of grains looked at by [CheckEvents].
+	// Grains is the number of grains looked at after [Events].
 	Grains int `json:"grains,omitempty"`
 	// WrongStates is how many grains hold a count or sum other than the recount.
 	WrongStates uint64 `json:"wrong_states"`
@@ -99,18 +99,9 @@ func (r *Report) OK() bool {
 		r.PassedMissing+r.PassedTwice+r.WrongStates+r.BrokenHistories == 0
 }
 
-// Check reads what became of the transactions and labels sent. The run must be over. An error means that the check could
-// not be made; a check that was made and found something wrong returns a report that is not OK.
-func Check(ctx context.Context, conn grpc.ClientConnInterface, sent *Sent, o Options) (*Report, error) {
-	return run(ctx, conn, cardWorkload{}, sent, o)
-}
-
-// CheckRatings is [Check] for ratings.
-func CheckRatings(ctx context.Context, conn grpc.ClientConnInterface, sent *Sent, o Options) (*Report, error) {
-	return run(ctx, conn, &tasteWorkload{holding: map[string]holding{}}, sent, o)
-}
-
-func run(ctx context.Context, conn grpc.ClientConnInterface, w workload, sent *Sent, o Options) (*Report, error) {
+// Check reads what became of the events of a run that is over. An error means that the check could not be made. One that
+// finds something wrong returns a report that is not OK.
+func Check(ctx context.Context, conn grpc.ClientConnInterface, w Workload, sent *Sent, o Options) (*Report, error) {
 	if sent == nil {
 		return nil, errors.New("ledger: no events were recorded for this run")
 	}

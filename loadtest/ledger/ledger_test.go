@@ -173,7 +173,7 @@ func TestFindings(t *testing.T) {
 			if len(f.late) > 0 {
 				settle = 10 * time.Second
 			}
-			got, err := Check(t.Context(), f.serve(t), sent, Options{Settle: settle, Parallel: 3})
+			got, err := Check(t.Context(), f.serve(t), Transactions(), sent, Options{Settle: settle, Parallel: 3})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -201,7 +201,7 @@ func TestFindings(t *testing.T) {
 func TestPassed(t *testing.T) {
 	f, sent := world()
 	var told []string
-	got, err := Check(t.Context(), f.serve(t), sent, Options{Progress: func(done, total int) {
+	got, err := Check(t.Context(), f.serve(t), Transactions(), sent, Options{Progress: func(done, total int) {
 		told = append(told, fmt.Sprintf("%d/%d", done, total))
 	}})
 	if err != nil || got.Passed != 20 {
@@ -221,7 +221,7 @@ func TestMaxFindings(t *testing.T) {
 			f.states[grain] = &accountv1.Account{}
 		}
 	}
-	got, err := Check(t.Context(), f.serve(t), sent, Options{MaxFindings: 3})
+	got, err := Check(t.Context(), f.serve(t), Transactions(), sent, Options{MaxFindings: 3})
 	if err != nil || got.Missing != 21 || len(got.Findings) != 3 {
 		t.Errorf("%v %+v", err, got)
 	}
@@ -286,7 +286,7 @@ func TestSample(t *testing.T) {
 		lane.Note(notes([]transactions.Happening{h})).Answer(nil)
 		f.fold(source, "p", uint64(c+1), h)
 	}
-	got, err := Check(t.Context(), f.serve(t), sent, Options{Sample: 0.1})
+	got, err := Check(t.Context(), f.serve(t), Transactions(), sent, Options{Sample: 0.1})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -298,14 +298,15 @@ func TestSample(t *testing.T) {
 func TestRefusedChecks(t *testing.T) {
 	f, sent := world()
 	conn := f.serve(t)
-	if _, err := Check(t.Context(), conn, nil, Options{}); err == nil {
+	if _, err := Check(t.Context(), conn, Transactions(), nil, Options{}); err == nil {
 		t.Error("nothing was checked")
 	}
-	if _, err := Check(t.Context(), conn, sent, Options{Sample: 1.5}); err == nil {
+	if _, err := Check(t.Context(), conn, Transactions(), sent, Options{Sample: 1.5}); err == nil {
 		t.Error("a sample of more than all was taken")
 	}
 	conn.Close()
-	if _, err := Check(t.Context(), conn, sent, Options{}); err == nil || !strings.Contains(err.Error(), "account/") {
+	_, err := Check(t.Context(), conn, Transactions(), sent, Options{})
+	if err == nil || !strings.Contains(err.Error(), "account/") {
 		t.Errorf("without a connection: %v", err)
 	}
 }

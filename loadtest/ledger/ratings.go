@@ -32,6 +32,9 @@ func (n *Note) rating() (seconds int64, halfStars uint32) {
 	return n.value >> starsBits, uint32(n.value & (1<<starsBits - 1))
 }
 
+// Ratings checks the notes of [NoteRating].
+func Ratings() Workload { return &tasteWorkload{holding: map[string]holding{}} }
+
 // tasteWorkload is ratings, told to users and passed on to products.
 type tasteWorkload struct {
 	// holding is what the ratings that hold add up to, by the key of the product, of all users looked at.

@@ -175,7 +175,7 @@ func TestRatingFindings(t *testing.T) {
 			}
 			lane.Note(noteRatings(all...)).Answer(nil)
 			test.change(f, lane)
-			got, err := CheckRatings(t.Context(), f.serve(t), sent, Options{Settle: 10 * time.Millisecond})
+			got, err := Check(t.Context(), f.serve(t), Ratings(), sent, Options{Settle: 10 * time.Millisecond})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -209,12 +209,12 @@ func TestForgetfulUser(t *testing.T) {
 	sent.Lane().Note(noteRatings(all...)).Answer(nil)
 	f.states["user/1"].(*userv1.User).Count++ // as if one had been forgotten and rated again
 	f.states["product/"+strconv.Itoa(0)].(*productv1.Product).Count++
-	got, err := CheckRatings(t.Context(), f.serve(t), sent, Options{Settle: 10 * time.Millisecond})
+	got, err := Check(t.Context(), f.serve(t), Ratings(), sent, Options{Settle: 10 * time.Millisecond})
 	if err != nil || !got.OK() || got.Passed != maxKnown+1 {
 		t.Errorf("%v %+v", err, got)
 	}
 	f.states["user/1"].(*userv1.User).ViewCount++
-	if got, err := CheckRatings(t.Context(), f.serve(t), sent, Options{Settle: 10 * time.Millisecond}); err != nil || got.WrongStates != 1 {
+	if got, err := Check(t.Context(), f.serve(t), Ratings(), sent, Options{Settle: 10 * time.Millisecond}); err != nil || got.WrongStates != 1 {
 		t.Errorf("%v %+v", err, got)
 	}
 }

@@ -29,6 +29,9 @@ func NoteTransaction(h transactions.Happening) Note {
 	return n
 }
 
+// Transactions checks the notes of [NoteTransaction].
+func Transactions() Workload { return cardWorkload{} }
+
 // cardWorkload is transactions, told to accounts and passed on to merchants.
 type cardWorkload struct{}
 

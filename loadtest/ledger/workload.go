@@ -5,8 +5,8 @@ import (
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
-// workload is what the check has to know of what was sent. Events go to owners, who pass what they fold on to partners.
-type workload interface {
+// Workload is what one check has to know of what was sent. Events go to owners, who pass what they fold on to partners.
+type Workload interface {
 	words() words
 	// identify says which event a record is of, as [Note.id] does: by its id and type. It is false for what cannot have
 	// been sent.

@@ -49,12 +49,12 @@ func newLedger(keys int, ordered bool) *ledger {
 }
 
 // issue makes each message the next one of its key. The payloads must be allocated.
-func (l *ledger) issue(messages []*pb.TopicMessage, nextKey func() int) {
+func (l *ledger) issue(messages []*pb.TopicMessage, keys []int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := time.Since(l.start)
-	for _, m := range messages {
-		key := nextKey()
+	for i, m := range messages {
+		key := keys[i]
 		m.Key = l.names[key]
 		binary.LittleEndian.PutUint32(m.Data[4:], uint32(key))
 		binary.LittleEndian.PutUint32(m.Data[8:], uint32(len(l.keys[key])))
@@ -163,7 +163,6 @@ func (l *ledger) close() *Report {
 		}
 	}
 	r := &l.report
-	r.Rate = float64(r.Acked) / max(r.Seconds, 1e-6)
 	r.P50, r.P99 = float64(l.latency.ValueAtQuantile(50))/1e3, float64(l.latency.ValueAtQuantile(99))/1e3
 	return r
 }

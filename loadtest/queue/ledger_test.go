@@ -25,7 +25,7 @@ func TestLedger(t *testing.T) {
 	} {
 		l := newLedger(1, true)
 		a, b := make([]byte, 32), make([]byte, 32)
-		l.issue([]*pb.TopicMessage{{Data: a}, {Data: b}}, func() int { return 0 })
+		l.issue([]*pb.TopicMessage{{Data: a}, {Data: b}}, []int{0, 0})
 		payloads := map[rune][]byte{'a': a, 'A': a, 'b': b, 'x': b[:31]}
 		for step := range strings.FieldsSeq(history) {
 			verb, ids, _ := strings.Cut(step, ":")

@@ -6,36 +6,32 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"sync"
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-	"golang.org/x/time/rate"
-	"google.golang.org/grpc"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/granary-dev/granary/client"
+	"github.com/granary-dev/granary/internal/retry"
+	"github.com/granary-dev/granary/loadtest/driver"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
 
 const lease = 5 * time.Second
 
-// Options describe a run.
+// Options describe a run. The driver's streams are the producers, and its GiveUp also ends a run whose consumers stall.
 type Options struct {
-	Conns []grpc.ClientConnInterface
-	// For, Messages and Rate limit publishing, unless they are 0.
-	For            time.Duration
-	Messages, Rate int
+	driver.Options
+	// Messages limits publishing, unless it is 0.
+	Messages int
 
-	Producers, Consumers, Keys, Batch, Size int
-	Mode                                    pb.Mode
+	Consumers, Keys, Size int
+	Mode                  pb.Mode
 	// Backlog starts the consumers after the producers have finished.
 	Backlog bool
 	// Churn is the fraction of batches that a consumer abandons halfway, by a nack or a disconnect.
 	Churn float64
-	// Timeout ends a run that makes no progress.
-	Timeout  time.Duration
-	Progress func(published, acked int)
 }
 
 // Check validates the options that users set.
@@ -43,9 +39,9 @@ func (o Options) Check() error {
 	switch {
 	case o.For < 0 || o.Messages < 0 || o.Rate < 0:
 		return errors.New("the duration, messages and rate must not be negative")
-	case min(o.Producers, o.Consumers) < 1 || max(o.Producers, o.Consumers) > 256:
+	case min(o.Streams, o.Consumers) < 1 || max(o.Streams, o.Consumers) > 256:
 		return errors.New("want 1 to 256 producers and consumers")
-	case o.Keys < o.Producers || o.Keys > 10_000_000:
+	case o.Keys < o.Streams || o.Keys > 10_000_000:
 		return errors.New("want at least one key per producer, and at most 10,000,000")
 	case o.Batch < 1 || o.Batch > client.MaxBatchMessages:
 		return fmt.Errorf("want a batch of 1 to %d messages", client.MaxBatchMessages)
@@ -75,88 +71,74 @@ type Report struct {
 
 type run struct {
 	Options
-	name              string // of the topic and the subscription
-	ledger            *ledger
-	limiter           *rate.Limiter
-	claimed, restarts atomic.Int64
+	name      string // of the topic and the subscription
+	ledger    *ledger
+	producers int
+	consumers sync.WaitGroup
+	restarts  atomic.Int64
+	// ctx is that of the producers' and consumers' calls. The first failure aborts it.
+	ctx   context.Context
+	abort context.CancelCauseFunc
 }
+
+// errDrained stops the consumers of a complete run.
+var errDrained = errors.New("nothing is left to consume")
 
 // Run publishes until a limit is reached or stop ends, and then consumes what is left. It deletes its topic and
 // subscription unless it fails or finds a violation.
-func Run(stop context.Context, o Options) (*Report, error) {
+func Run(stop context.Context, o Options, publishing func(driver.Progress), draining func(acked, published int),
+) (*Report, error) {
+	if o.Rate > 0 { // a batch is at most 100 ms of the load
+		o.Batch = min(o.Batch, max(1, int(o.Rate/10)))
+	}
 	r := &run{Options: o, name: fmt.Sprintf("load-%08x", rand.Uint32())}
 	if err := r.create(stop); err != nil {
 		return nil, err
 	}
 	r.ledger = newLedger(o.Keys, o.Mode != pb.Mode_MODE_SHARED)
-	r.limiter = newLimiter(o, r.ledger.start)
-	r.Batch = r.limiter.Burst()
-	ctx, finish := context.WithCancel(context.WithoutCancel(stop))
-	defer finish()
-	all, ctx := errgroup.WithContext(ctx)
-	published := make(chan struct{})
-	var publishing time.Duration
-	all.Go(func() error {
-		defer close(published)
-		err := r.publish(ctx, stop)
-		publishing = time.Since(r.ledger.start)
-		return err
-	})
-	for i := range o.Consumers {
-		all.Go(func() (err error) {
-			if o.Backlog {
-				<-published
-			}
-			for ; err == nil && ctx.Err() == nil; i++ {
-				err = r.consume(ctx, o.Conns[i%len(o.Conns)])
-			}
-			return err
-		})
+	r.ctx, r.abort = context.WithCancelCause(context.WithoutCancel(stop))
+	if !o.Backlog {
+		r.startConsumers()
 	}
-	r.awaitAcks(ctx, published)
-	finish()
-	if err := all.Wait(); err != nil {
+	if err := r.publish(stop, publishing); err != nil {
+		r.abort(err)
+	}
+	published := time.Since(r.ledger.start).Seconds()
+	if o.Backlog {
+		r.startConsumers()
+	}
+	r.awaitAcks(draining)
+	r.abort(errDrained)
+	r.consumers.Wait()
+	if err := context.Cause(r.ctx); !errors.Is(err, errDrained) {
 		return nil, err
 	}
 	report := r.ledger.close()
-	report.Topic, report.Restarts, report.PublishSeconds = r.name, r.restarts.Load(), publishing.Seconds()
+	report.Topic, report.Restarts, report.PublishSeconds = r.name, r.restarts.Load(), published
+	report.Seconds = max(report.Seconds, published) // a paced batch stands for the time until the next one
+	report.Rate = float64(report.Acked) / report.Seconds
 	if report.Found == 0 {
 		r.remove(context.WithoutCancel(stop))
 	}
 	return report, nil
 }
 
-// newLimiter returns a limiter whose burst is the batch size. It starts empty, so that no run exceeds the rate.
-func newLimiter(o Options, start time.Time) *rate.Limiter {
-	if o.Rate == 0 {
-		return rate.NewLimiter(rate.Inf, o.Batch)
-	}
-	l := rate.NewLimiter(rate.Limit(o.Rate), min(o.Batch, max(1, o.Rate/10)))
-	l.AllowN(start, l.Burst())
-	return l
-}
-
-// awaitAcks returns after publishing, when everything is acknowledged or the consumers have stalled.
-func (r *run) awaitAcks(ctx context.Context, publishing <-chan struct{}) {
-	for before, progressed := 0, time.Now(); ctx.Err() == nil; {
-		select {
-		case <-publishing:
-			publishing, progressed = nil, time.Now()
-		case <-time.After(100 * time.Millisecond):
-		}
+// awaitAcks returns when everything is acknowledged, or the consumers have failed or stalled.
+func (r *run) awaitAcks(progress func(acked, published int)) {
+	for before, progressed := 0, time.Now(); time.Since(progressed) < r.GiveUp; {
 		published, acked := r.ledger.totals()
-		r.Progress(published, acked)
+		progress(acked, published)
 		if acked > before {
 			before, progressed = acked, time.Now()
 		}
-		if publishing == nil && (acked == published || time.Since(progressed) > r.Timeout) {
+		if acked == published || !retry.Sleep(r.ctx, 100*time.Millisecond) {
 			return
 		}
 	}
 }
 
 func (r *run) create(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
+	ctx, cancel := context.WithTimeout(ctx, r.GiveUp)
 	defer cancel()
 	topic := &pb.Topic{Name: r.name, Retention: pb.Retention_RETENTION_UNTIL_ACKED}
 	if _, err := pb.NewTopicServiceClient(r.Conns[0]).CreateTopic(ctx, &pb.CreateTopicRequest{Topic: topic}); err != nil {
@@ -170,7 +152,7 @@ func (r *run) create(ctx context.Context) error {
 
 // remove ignores errors, because a leftover topic does not invalidate the report.
 func (r *run) remove(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
+	ctx, cancel := context.WithTimeout(ctx, r.GiveUp)
 	defer cancel()
 	subscriptions, topics := pb.NewSubscriptionServiceClient(r.Conns[0]), pb.NewTopicServiceClient(r.Conns[0])
 	_, _ = subscriptions.DeleteSubscription(ctx, &pb.DeleteSubscriptionRequest{Subscription: r.name})

@@ -9,7 +9,6 @@
 package ratings
 
 import (
-	"io"
 	"slices"
 	"strconv"
 	"time"
@@ -56,22 +55,6 @@ func sorted(all []Rating) []Rating {
 		all[i].ID = uint64(i)
 	}
 	return all
-}
-
-// Feed yields ratings one after the other.
-type Feed struct{ rest []Rating }
-
-// NewFeed yields the ratings given.
-func NewFeed(all []Rating) *Feed { return &Feed{all} }
-
-// Next returns the next rating, or [io.EOF] after the last one.
-func (f *Feed) Next() (Rating, error) {
-	if len(f.rest) == 0 {
-		return Rating{}, io.EOF
-	}
-	r := f.rest[0]
-	f.rest = f.rest[1:]
-	return r, nil
 }
 
 // ParseEventID reads the id of an event back: the rating's number. It is false for ids that no rating has.

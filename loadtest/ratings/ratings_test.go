@@ -2,7 +2,6 @@ package ratings
 
 import (
 	"errors"
-	"io"
 	"os"
 	"slices"
 	"strings"
@@ -30,15 +29,6 @@ func TestRead(t *testing.T) {
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %v", got)
-	}
-	feed := NewFeed(got)
-	for _, w := range want {
-		if r, err := feed.Next(); err != nil || r != w {
-			t.Errorf("got %v, %v, want %v", r, err, w)
-		}
-	}
-	if _, err := feed.Next(); !errors.Is(err, io.EOF) {
-		t.Errorf("at the end: %v", err)
 	}
 }
 
