@@ -74,7 +74,8 @@ func TestFilesWithoutOneReadingAreRefused(t *testing.T) {
 	for file, want := range map[string]string{
 		"ann,17,4.5,1700000000\nbob,18,3.0,1700000001\n": "seems to have no header",
 		"a\nb\nc\n": "pass --entity",
-		"card,shop\n4.11111E+15,a\n4.11112E+15,a\n": `"card" holds ids that a spreadsheet has rounded`,
+		"user,date\nann,2023-11-31\nbob,2023-11-30\n": "line 2, column date",
+		"card,shop\n4.11111E+15,a\n4.11112E+15,a\n":   `"card" holds ids that a spreadsheet has rounded`,
 	} {
 		_, err := New(Choices{}).Read(t.Context(), strings.NewReader(file), dataset.Options{})
 		wantText(t, fmt.Sprint(err), want)

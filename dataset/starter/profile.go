@@ -324,6 +324,8 @@ func (c *column) inferType() string {
 	switch {
 	case c.fits(c.notTime) && !number, c.namesTime() && c.isFew(c.notTime):
 		return typeTime
+	case c.isUsual("time") && !number && c.notTime < c.present.rows: // its bad rows must not pass for new events
+		return typeTime
 	case c.notBool == 0 && !c.namesCode():
 		return typeBool
 	case number && c.fractional && !c.namesCode():

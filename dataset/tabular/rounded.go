@@ -20,8 +20,10 @@ func (r *Row) IsRounded(c *Column) bool {
 	text := r.cell(c)
 	if len(text) < len("1E+9") || text[0] > '9' || c.Constant != "" {
 		return false
-	} else if strings.ContainsAny(text, "eE") {
-		return withExponent.MatchString(text)
+	} else if strings.IndexByte(text, 'E') > 0 || strings.IndexByte(text, 'e') > 0 {
+		return strings.ContainsAny(text[:4], ".,+") && withExponent.MatchString(text) // spares hexadecimal ids the pattern
+	} else if len(text) < precisions[0].fromLength {
+		return false
 	}
 	digits := wholeDigits(text)
 	if digits != "" && isFloatID(text) && (len(digits) > 16 || len(digits) == 16 && digits > "9007199254740992") {
