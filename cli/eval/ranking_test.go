@@ -102,14 +102,21 @@ func TestReplayRepeats(t *testing.T) {
 	checkPage(t, r.report())
 }
 
-func TestReplayReportsAFailedSend(t *testing.T) {
+func TestReplayAwaitsAChainOfSendsAndReportsItsFailure(t *testing.T) {
+	const hops = 60
 	type user = *userv1.User
 	kinds, err := grains.NewCatalog(grains.Kind[user]{Name: "user", Version: 1, Handlers: grains.Handlers[user]{
 		grains.On(func(t *grains.Turn, _ user, _ *userv1.Viewed) error {
 			t.Send("user/other", &userv1.Purchased{})
 			return nil
 		}),
-		grains.On(func(*grains.Turn, user, *userv1.Purchased) error { return errors.New("broken") }),
+		grains.On(func(t *grains.Turn, _ user, e *userv1.Purchased) error {
+			if len(e.Product) == hops {
+				return errors.New("broken")
+			}
+			t.Send("user/other", &userv1.Purchased{Product: e.Product + "x"})
+			return nil
+		}),
 	}}.MustDefine())
 	check(t, err)
 	n, err := newTestRunner(t, kinds, period{}).startNode(t.Context())
