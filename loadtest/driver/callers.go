@@ -19,8 +19,8 @@ import (
 // Call sends one item. An error counts as a refusal, unless it is [client.ErrUnknown].
 type Call[T any] func(context.Context, grpc.ClientConnInterface, T) (duplicate bool, err error)
 
-// callers send a feed as unary calls, over all connections in turn. Each takes its next item itself, because passing it
-// through a lane's goroutines costs about a fifth more CPU per call.
+// callers send a feed as unary calls. Each takes its next item itself, because passing it through a lane's goroutines
+// costs more CPU per call.
 type callers[T any] struct {
 	*run[T]
 	// calls is the context of the calls, which outlast the sending.
@@ -31,8 +31,8 @@ type callers[T any] struct {
 	running sync.WaitGroup
 	busy    atomic.Int64
 
-	// turn has a token while a caller waits for the next item's time. It guards the feed and the fields below.
-	turn          chan struct{}
+	// turn is held while a caller waits for the next item's time. It guards the feed and the fields below.
+	turn          turn
 	schedule      *schedule
 	mix           mix[T]
 	started, sent int
@@ -42,10 +42,11 @@ type callers[T any] struct {
 func (c *callers[T]) send(ctx context.Context, s *schedule) error {
 	c.calls, c.abandon = context.WithCancel(context.Background())
 	ctx, c.end = context.WithCancelCause(ctx)
-	c.turn, c.schedule, c.mix = make(chan struct{}, 1), s, newMix[T](c.o)
+	c.turn.free.L, c.schedule, c.mix = new(sync.Mutex), s, newMix[T](c.o)
 	c.start(ctx)
 	<-ctx.Done()
-	c.turn <- struct{}{}
+	c.turn.take() // after the caller that has it
+	c.turn.pass()
 	if err := context.Cause(ctx); !errors.Is(err, io.EOF) {
 		return err
 	}
@@ -54,33 +55,42 @@ func (c *callers[T]) send(ctx context.Context, s *schedule) error {
 
 // start adds a caller.
 func (c *callers[T]) start(ctx context.Context) {
+	own := c.started
 	c.started++
 	c.running.Go(func() {
-		for {
-			select {
-			case c.turn <- struct{}{}:
-			case <-ctx.Done():
-				return
-			}
-			item, at, err := c.take(ctx)
-			conn := c.o.Conns[c.sent%len(c.o.Conns)]
-			if err != nil {
-				c.end(err)
-				<-c.turn
-				return
-			}
-			<-c.turn
-			result := c.call(conn, item)
-			c.tally.answer(at.span, time.Since(at.due), result)
-			if c.busy.Add(-1) == int64(c.o.Callers-1) {
-				c.tally.pressure.release()
-			}
+		for more := true; more; {
+			more = c.next(ctx, own)
 		}
 	})
 }
 
+// next makes one call, and reports whether the sending goes on. At full speed, a caller keeps to its own connection, so
+// that calls that were answered together share a write. With a rate, few callers may run, so they use all in turn.
+func (c *callers[T]) next(ctx context.Context, conn int) bool {
+	c.turn.take()
+	item, at, err := c.take(ctx)
+	if err != nil {
+		c.end(err)
+		c.turn.pass()
+		return false
+	}
+	if !at.unpaced {
+		conn = c.sent
+	}
+	c.turn.pass()
+	result := c.call(c.o.Conns[conn%len(c.o.Conns)], item)
+	c.tally.answer(at.span, time.Since(at.due), result)
+	if c.busy.Add(-1) == int64(c.o.Callers-1) {
+		c.tally.pressure.release()
+	}
+	return true
+}
+
 // take waits until the next item is due, and counts it as sent. It leaves a caller for the item after it, if it may.
 func (c *callers[T]) take(ctx context.Context) (item T, at slot, err error) {
+	if ctx.Err() != nil {
+		return item, at, ctx.Err()
+	}
 	item, err = c.feed.Next()
 	c.schedule.feedEnded = c.schedule.feedEnded || errors.Is(err, io.EOF)
 	if err != nil {
@@ -147,4 +157,27 @@ func (c *callers[T]) drain(ctx context.Context) error {
 	defer context.AfterFunc(ctx, c.abandon)()
 	c.running.Wait()
 	return nil
+}
+
+// turn is a lock that is held while sleeping, which a sync.Mutex cannot be in virtual time. A channel would hand it to
+// the longest waiter, and those switches cost CPU.
+type turn struct {
+	free sync.Cond
+	held bool
+}
+
+func (t *turn) take() {
+	t.free.L.Lock()
+	defer t.free.L.Unlock()
+	for t.held {
+		t.free.Wait()
+	}
+	t.held = true
+}
+
+func (t *turn) pass() {
+	t.free.L.Lock()
+	defer t.free.L.Unlock()
+	t.held = false
+	t.free.Signal()
 }
