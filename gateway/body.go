@@ -51,6 +51,9 @@ func readBody(w http.ResponseWriter, r *http.Request) (body []byte, refusal *ans
 	case "", "identity":
 		body, err = readAll(r)
 	case "gzip", "x-gzip":
+		if r.ContentLength == 0 { // a Connect client may leave an empty message uncompressed
+			return nil, nil
+		}
 		raw := http.MaxBytesReader(nil, r.Body, intake.MaxBytes)
 		body, err = decompress(encoding.GetCompressor(gzip.Name), raw, intake.MaxBytes)
 	default:

@@ -102,6 +102,10 @@ func TestGzipOverHTTP(t *testing.T) {
 			}
 		}
 	}
+	header := http.Header{"Content-Type": {"application/proto"}, "Content-Encoding": {"gzip"}}
+	if code, got := n.request(t, http.MethodPost, "/granary.v1.KindService/List", header, ""); code != http.StatusOK {
+		t.Errorf("an empty message: %d %s", code, got)
+	}
 }
 
 func (n *node) request(t *testing.T, method, path string, header http.Header, body string) (int, string) {

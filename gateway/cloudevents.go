@@ -62,7 +62,7 @@ func (g *Gateway) cloudEvents(w http.ResponseWriter, r *http.Request) {
 	respond(w, out)
 }
 
-// refuseContent answers 415 for an unsupported media type or encoding, as senders of CloudEvents expect.
+// refuseContent answers 415 for an unsupported media type or encoding, as CloudEvents and Connect require.
 func refuseContent(w http.ResponseWriter, r *answer.Refusal) {
 	if r.Reason == answer.UnsupportedContent {
 		r.Code, w = codes.InvalidArgument, asStatus{w, http.StatusUnsupportedMediaType}

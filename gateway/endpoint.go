@@ -42,9 +42,8 @@ func (g *Gateway) register(methods []api.Method) {
 			e.bindStream(services[service])
 		}
 	}
-	for name, desc := range services {
+	for _, desc := range services {
 		g.grpc.RegisterService(desc, nil)
-		g.routes.handle("/"+name+"/", api.AnyRole, g.front(http.NotFoundHandler()))
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"math"
 	"net/http"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -70,8 +71,15 @@ func (g *Gateway) newHTTP(mux *routes) *http.Server {
 	}
 }
 
+// methodPath matches /PACKAGE.SERVICE/METHOD.
+var methodPath = regexp.MustCompile(`^/\w+(\.\w+)+/\w+$`)
+
 func notFound(w http.ResponseWriter, r *http.Request) {
 	path := answer.Text(r.URL.Path, 128)
+	if methodPath.MatchString(r.URL.Path) { // to a Connect client, not_found would be the method's own answer
+		refuse(w, &answer.Refusal{Code: codes.Unimplemented, Reason: answer.UnknownMethod, Message: "unknown method " + path})
+		return
+	}
 	message := "unknown path " + path + "; the console is at " + console.Path +
 		"; call methods with POST to a path such as " + granaryv1.EventService_Publish_FullMethodName
 	if strings.HasPrefix(path, app.RoutePrefix) {
@@ -136,7 +144,7 @@ func (g *Gateway) front(next http.Handler) http.Handler {
 			return
 		}
 		if refusal := canonicalContentType(r.Header); refusal != nil {
-			refuse(w, refusal)
+			refuseContent(w, refusal)
 			return
 		}
 		// Connect would read and decompress an oversized body to its end before refusing it.
@@ -154,7 +162,7 @@ func (g *Gateway) front(next http.Handler) http.Handler {
 		r.Header.Del("Content-Encoding")
 		d := &dresser{ResponseWriter: w}
 		next.ServeHTTP(d, r)
-		d.finish(r)
+		d.finish()
 	})
 }
 
@@ -205,7 +213,7 @@ func (d *dresser) Write(b []byte) (int, error) {
 // Unwrap is for http.ResponseController.
 func (d *dresser) Unwrap() http.ResponseWriter { return d.ResponseWriter }
 
-func (d *dresser) finish(r *http.Request) {
+func (d *dresser) finish() {
 	if d.failed == 0 {
 		return
 	}
@@ -221,11 +229,11 @@ func (d *dresser) finish(r *http.Request) {
 	}
 	h := d.Header()
 	h.Del("Content-Length")
-	refuse(d.ResponseWriter, undressed(r, d.failed, wire.Code, wire.Message))
+	refuse(d.ResponseWriter, undressed(d.failed, wire.Code, wire.Message))
 }
 
 // undressed is the refusal that an error made by Connect stands for.
-func undressed(r *http.Request, status int, code, message string) *answer.Refusal {
+func undressed(status int, code, message string) *answer.Refusal {
 	message = excerpt.Message(message, 256) // Connect and protojson quote input in full
 	switch code {
 	case connect.CodeInvalidArgument.String():
@@ -244,10 +252,6 @@ func undressed(r *http.Request, status int, code, message string) *answer.Refusa
 	case connect.CodeUnimplemented.String():
 		return &answer.Refusal{Code: codes.Unimplemented, Reason: answer.UnsupportedContent, Message: message}
 	case "":
-		if status == http.StatusNotFound {
-			return &answer.Refusal{Code: codes.NotFound, Reason: answer.UnknownMethod,
-				Message: "unknown method " + answer.Text(r.URL.Path, 128)}
-		}
 		return &answer.Refusal{Code: codes.InvalidArgument, Reason: answer.UnsupportedContent, Message: http.StatusText(status)}
 	}
 	return &answer.Refusal{Code: codes.Unknown, Reason: answer.MalformedRequest, Message: message}

@@ -387,7 +387,8 @@ func TestBadBodies(t *testing.T) {
 		{"large", publishPath, "application/json", `{"events":[{"id":"` + strings.Repeat("x", 4<<20) + `"}]}`, codes.InvalidArgument, "REQUEST_TOO_LARGE"},
 		{"form", publishPath, "application/x-www-form-urlencoded", `{}`, codes.InvalidArgument, "UNSUPPORTED_CONTENT"},
 		{"no content type", publishPath, "", `{}`, codes.InvalidArgument, "UNSUPPORTED_CONTENT"},
-		{"no such method", "/granary.v1.EventService/Publsh", "application/json", `{}`, codes.NotFound, "UNKNOWN_METHOD"},
+		{"no such method", publishPath + "er", "application/json", `{}`, codes.Unimplemented, "UNKNOWN_METHOD"},
+		{"no such service", "/granary.v2.Events/Publish", "application/json", `{}`, codes.Unimplemented, "UNKNOWN_METHOD"},
 		{"no such path", "/", "application/json", `{}`, codes.NotFound, "UNKNOWN_METHOD"},
 		{"stream", "/granary.v1.EventService/PublishStream", "application/json", `{}`, codes.Unimplemented, "STREAM_NEEDS_HTTP2"},
 	} {
@@ -400,6 +401,13 @@ func TestBadBodies(t *testing.T) {
 		t.Logf("%s: %d %s", c.name, code, f.message)
 		if f.code != c.code || f.reason != c.reason || f.infos != 1 {
 			t.Errorf("%s: %+v, want %v %s", c.name, f, c.code, c.reason)
+		}
+		want := map[codes.Code]int{codes.InvalidArgument: 400, codes.NotFound: 404, codes.Unimplemented: 501}[c.code]
+		if c.reason == "UNSUPPORTED_CONTENT" {
+			want = http.StatusUnsupportedMediaType
+		}
+		if code != want {
+			t.Errorf("%s: got the status %d, and the Connect protocol has %d", c.name, code, want)
 		}
 	}
 	// A body of unknown length is cut where it gets too long.

@@ -51,7 +51,7 @@ func (e *endpoint) postForEvents(w http.ResponseWriter, r *http.Request) {
 	} else if err := e.screenJSON(r.Context(), body); err != nil {
 		unreadable = err
 	} else if err := decodeJSON(body, req); err != nil {
-		unreadable = undressed(r, http.StatusBadRequest, connect.CodeInvalidArgument.String(), err.Error())
+		unreadable = undressed(http.StatusBadRequest, connect.CodeInvalidArgument.String(), err.Error())
 	}
 	e.serveEvents(w, r, req, unreadable, func(res proto.Message) ([]byte, error) {
 		data, err := pbjson.Marshal(res)
