@@ -32,7 +32,7 @@ files keep their comments; the others are rebuilt from the descriptors in the bi
 
 JSON output: dir, files.`,
 		Example: `  granary proto export proto
-  protoc -I proto --python_out=. granary/v1/event.proto`,
+  protoc -I proto --python_out=. $(find proto -name '*.proto')`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 1 || args[0] == "" {
 				return cli.Usage(cmd, "%s requires one output directory", cmd.CommandPath())

@@ -1,5 +1,7 @@
 """Python client for Granary. Start with `granary.Client`."""
 
+import pkgutil
+
 from ._actor import Actor, Pending
 from ._app import (
     App,
@@ -39,6 +41,9 @@ from ._errors import (
 from ._events import Event, Result, TopicMessage
 from ._fallback import Fallback
 from ._sql import Column, SqlWarning, Table
+
+# protoc writes the stubs of the API to granary/v1 and the like, which may be anywhere on sys.path.
+__path__ = pkgutil.extend_path(__path__, __name__)
 
 __all__ = [
     "Aborted",

@@ -17,3 +17,10 @@ class Package(unittest.TestCase):
             subprocess.run([sys.executable, "-E", "-c", "import granary.aio"], cwd=site, check=True)
             installed = next(site.glob("*.dist-info/LICENSE")).read_text()
         self.assertEqual(installed, ROOT.parents[1].joinpath("LICENSE").read_text())
+
+    def test_stubs_from_protoc_share_the_package(self):
+        with tempfile.TemporaryDirectory() as directory:
+            Path(directory, "granary/v1").mkdir(parents=True)
+            Path(directory, "granary/v1/event_pb2.py").touch()
+            program = "import granary.v1.event_pb2; from granary import Client"
+            subprocess.run([sys.executable, "-Bc", program], cwd=directory, env={"PYTHONPATH": ROOT}, check=True)
