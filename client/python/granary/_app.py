@@ -479,10 +479,20 @@ class AsyncApp:
         return int((await upload(last, token))["size"])
 
     async def edit_list(
-        self, name: str, *, add: Iterable[ListRow] = (), remove: Iterable[Id] = (), timeout: float | None = None
+        self,
+        name: str,
+        *,
+        add: Iterable[ListRow] = (),
+        remove: Iterable[Id] = (),
+        merge: bool = False,
+        timeout: float | None = None,
     ) -> int:
-        """Add and remove up to 1,000 rows of a named list atomically, and return how many changed."""
-        body = dumps({"add": _list_rows(add), "remove": _list_rows(remove)}, protobuf=False)
+        """Add and remove up to 1,000 rows of a named list atomically, and return how many changed.
+
+        With `merge`, an added row keeps the stored values of the columns that it lacks.
+        """
+        edit = {"add": _list_rows(add), "remove": _list_rows(remove)}
+        body = dumps({**edit, "merge": True} if merge else edit, protobuf=False)  # release 0.8.0 refuses the member
         response = await self._call(Request(self._path("lists", name, "edit"), body), timeout, hedge=False)
         return int(response["changed"])
 

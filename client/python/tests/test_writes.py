@@ -143,3 +143,10 @@ class Writes(TestCase):
         bodies = [call.body for call in node.calls]
         self.assertEqual([(b["more"], b["uploadToken"]) for b in bodies], [(True, ""), (False, "u.1"), (False, "")])
         self.assertEqual([key for body in bodies for key in body["rows"]], keys)
+
+    def test_a_list_edit_merges_only_if_asked(self):
+        node = self.node({"changed": 1}, {"changed": 1})
+        app = self.client(node).app("a")
+        app.edit_list("l", add=[{"key": "k", "rank": 1}], merge=True)
+        app.edit_list("l", add=["k"])
+        self.assertEqual([call.body.get("merge") for call in node.calls], [True, None])

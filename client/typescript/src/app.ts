@@ -357,13 +357,21 @@ export class App {
     }
   }
 
-  /** Adds and removes up to 1,000 rows of a named list atomically, and returns how many changed. */
+  /**
+   * Adds and removes up to 1,000 rows of a named list atomically, and returns how many changed. With `merge`, an added
+   * row keeps the stored values of the columns that it lacks.
+   */
   async editList(
     name: string,
-    { add = [], remove = [], ...options }: CallOptions & { add?: readonly ListRow[]; remove?: readonly KeyPart[] },
+    {
+      add = [],
+      remove = [],
+      merge,
+      ...options
+    }: CallOptions & { add?: readonly ListRow[]; remove?: readonly KeyPart[]; merge?: boolean },
   ): Promise<number> {
     const path = this.#path('lists', name, 'edit');
-    const body = stringify({ add: add.map(listRow), remove: remove.map(keyText) });
+    const body = stringify({ add: add.map(listRow), remove: remove.map(keyText), ...(merge && { merge }) });
     const call = this.#transport.start(options);
     return (await call.send<{ changed: number }>({ path, body }, { hedge: false })).changed;
   }

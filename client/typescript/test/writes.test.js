@@ -151,3 +151,12 @@ test('a large list is one upload', async (t) => {
   assert.deepEqual(steps, ['true ', 'false u.1', 'false ']);
   assert.deepEqual(sent, keys);
 });
+
+test('a list edit merges only if asked', async (t) => {
+  const node = await startNode(t, { changed: 1 }, { changed: 1 });
+  const app = clientOf(node).app('a');
+  await app.editList('l', { add: [{ key: 'k', rank: 1 }], merge: true });
+  await app.editList('l', { add: ['k'], merge: false });
+  const merges = node.calls.map(({ body }) => body.merge);
+  assert.deepEqual(merges, [true, undefined]);
+});
