@@ -24,7 +24,12 @@ var cookieHeaders = []string{"cookie", "set-cookie", "set-cookie2"}
 // requestOf uses the endpoint's current URL, if the app still declares it.
 func requestOf(s *appv1.Spec, q *pb.Request) (endpoint.Request, error) {
 	r := endpoint.Request{To: endpoint.Endpoint{App: s.App, Name: q.Endpoint, URL: q.Url}, ID: q.IdempotencyKey,
-		Method: Method(q), Header: http.Header{}}
+		SignedID: q.IdempotencyKey, Method: Method(q), Header: http.Header{}}
+	// Standard Webhooks signs ID.TIME.BODY, so an id must have no dot. That starts with the new defaults, because
+	// a rolling upgrade repeats the attempts that it interrupts, and their ids must not change.
+	if s.Defaults > 0 {
+		r.SignedID = strings.ReplaceAll(r.ID, ".", "%2E")
+	}
 	if declared := spec.Find(s.Endpoints, q.Endpoint); declared != nil {
 		r.To.URL = declared.Url
 	}

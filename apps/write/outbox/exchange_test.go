@@ -16,3 +16,12 @@ func TestRequestWithAnErasedKeyIsNotSent(t *testing.T) {
 		}
 	}
 }
+
+func TestSignedIDHasNoDot(t *testing.T) {
+	for defaults, want := range []string{"ada@example.org/1.5", "ada@example%2Eorg/1%2E5"} {
+		r, err := requestOf(&appv1.Spec{Defaults: uint32(defaults)}, &pb.Request{IdempotencyKey: "ada@example.org/1.5"})
+		if err != nil || r.ID != "ada@example.org/1.5" || r.SignedID != want {
+			t.Errorf("defaults %d: got %q and %q, %v", defaults, r.ID, r.SignedID, err)
+		}
+	}
+}

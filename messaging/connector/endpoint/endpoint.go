@@ -24,9 +24,9 @@ type Endpoint struct{ App, Name, URL string }
 // Request is what a script has asked for. The client adds what the operator has configured.
 type Request struct {
 	To Endpoint
-	// ID is the same in every attempt.
-	ID     string
-	Method string
+	// ID is the idempotency key, and SignedID the webhook-id. Both are the same in every attempt.
+	ID, SignedID string
+	Method       string
 	// Path has the segments that are added to the endpoint's URL, unescaped. Query is encoded.
 	Path   []string
 	Query  string

@@ -36,7 +36,7 @@ func (s *Sender) Do(ctx context.Context, q endpoint.Request) (endpoint.Response,
 	secret.removeFrom(header)
 	maps.Copy(header, secret.header)
 	if keys != nil {
-		err = sign(header, keys, q.ID, q.Body)
+		err = sign(header, keys, q.SignedID, q.Body)
 	}
 	if err != nil {
 		return endpoint.Response{}, err
