@@ -46,7 +46,8 @@ type news struct {
 	object, previous object
 }
 
-// story is the news of one payment of 900 cents. want has those of "failed stolen refunded fraud genuine" that hold.
+// story is the news of one payment of 900 cents. want has those of "failed stolen refunded asked fraud genuine"
+// that hold.
 type story struct {
 	name, want string
 	news       []news
@@ -71,6 +72,12 @@ func refundNews(kind, reason, status string) news {
 func disputeNews(kind, reason, status string) news {
 	return news{kind: "charge.dispute." + kind, object: object{"id": "dp_ID", "charge": "ch_ID", "amount": 900,
 		"reason": reason, "status": status}}
+}
+
+func reinstated(reason, status string, cents int) news {
+	n := disputeNews("funds_reinstated", reason, status)
+	n.object["balance_transactions"] = []object{{"amount": -900}, {"amount": cents, "exchange_rate": nil}}
+	return n
 }
 
 func markNews(report, earlier string) news {
@@ -163,10 +170,28 @@ func refundStories() []story {
 
 func disputeStories() []story {
 	opened := disputeNews("created", "fraudulent", "needs_response")
+	asked := disputeNews("created", "fraudulent", "warning_needs_response")
+	closed := disputeNews("closed", "fraudulent", "warning_closed")
+	warned := news{kind: "radar.early_fraud_warning.created", object: object{"charge": "ch_ID"}}
 	all := []story{
 		{"an inquiry becomes a dispute of fraud", "fraud", []news{paid,
 			disputeNews("created", "unrecognized", "warning_needs_response"),
 			disputeNews("updated", "fraudulent", "needs_response")}},
+		{"an inquiry becomes a dispute that is won", "genuine", []news{paid, asked,
+			disputeNews("updated", "fraudulent", "needs_response").changing("status", "warning_needs_response"),
+			disputeNews("closed", "fraudulent", "won")}},
+		{"an inquiry is closed by a refund of fraud", "fraud", []news{paid, asked,
+			refundNews("created", "fraudulent", "succeeded"), closed}},
+		{"an inquiry is closed after a warning", "fraud", []news{paid, warned, asked, closed}},
+		{"an inquiry gets another reason after a warning", "fraud", []news{paid, warned, asked,
+			disputeNews("updated", "duplicate", "warning_needs_response").changing("reason", "fraudulent")}},
+		{"an inquiry and its end are repeated", "", []news{paid, asked, asked, closed, closed}},
+		{"a dispute is won in part", "fraud", []news{paid, opened, disputeNews("closed", "fraudulent", "lost"),
+			reinstated("fraudulent", "lost", 300)}},
+		{"the funds return before the status changes", "genuine", []news{paid, opened,
+			disputeNews("closed", "fraudulent", "won"), reinstated("fraudulent", "under_review", 900)}},
+		{"a lost dispute of fraud becomes unrecognized", "fraud", []news{paid, opened,
+			disputeNews("updated", "unrecognized", "lost").changing("reason", "fraudulent")}},
 		{"a late win", "genuine", []news{paid, opened,
 			disputeNews("closed", "fraudulent", "lost"), disputeNews("updated", "fraudulent", "won")}},
 		{"a dispute gets another reason and is won", "genuine", []news{paid, opened,
@@ -185,7 +210,8 @@ func disputeStories() []story {
 				kind = "closed"
 			}
 			all = append(all, story{"dispute " + reason + " " + status, verdictOfDispute(reason, status),
-				[]news{paid, disputeNews("created", reason, "warning_needs_response"), disputeNews(kind, reason, status)}})
+				[]news{paid, disputeNews("created", reason, "warning_needs_response"),
+					disputeNews(kind, reason, status).changing("status", "warning_needs_response")}})
 		}
 	}
 	return all
@@ -194,6 +220,10 @@ func disputeStories() []story {
 func verdictOfDispute(reason, status string) string {
 	denied := reason == "fraudulent" || reason == "unrecognized" || reason == "debit_not_authorized"
 	switch {
+	case status == "warning_closed":
+		return ""
+	case reason == "fraudulent" && strings.HasPrefix(status, "warning_"):
+		return "asked"
 	case denied && status == "won":
 		return "genuine"
 	case denied && status == "lost", reason == "fraudulent":
@@ -238,7 +268,7 @@ func (s *server) summary(id string) string {
 	}
 	var words []string
 	for _, w := range [][2]string{{failed + "=true", "failed"}, {"stolen=true", "stolen"}, {"refund=true", "refunded"},
-		{"fraud=true", "fraud"}, {"fraud=false", "genuine"}} {
+		{"inquiry=true", "asked"}, {"fraud=true", "fraud"}, {"fraud=false", "genuine"}} {
 		if labels[w[0]] {
 			words = append(words, w[1])
 		}
@@ -276,6 +306,8 @@ func TestCasesOfTheCheckout(t *testing.T) {
 		s.tell("disputed", []news{paid, chargeNews("refunded", object{"amount_refunded": 200}),
 			disputeNews("created", "duplicate", "needs_response"), disputeNews("updated", "duplicate", "under_review"),
 			disputeNews("closed", "duplicate", "won")}, true)
+		s.tell("in-part", []news{paid, disputeNews("closed", "duplicate", "lost"),
+			reinstated("duplicate", "lost", 300)}, true)
 		time.Sleep(5 * time.Second)
 		reviews := reviewv1.NewReviewServiceClient(s.conn)
 		got := map[string]string{}
@@ -286,6 +318,7 @@ func TestCasesOfTheCheckout(t *testing.T) {
 			}
 		}
 		want := map[string]string{
+			"in-part":  "STATE_OPEN 900 JPY, failed=false 0, disputed=true 900, disputed=true -300",
 			"refused":  "STATE_FAILED 900 JPY, failed=true 0",
 			"disputed": "STATE_OPEN 900 JPY, failed=false 0, refund=true 200, disputed=true 900, disputed=false -900",
 		}

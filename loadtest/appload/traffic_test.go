@@ -258,7 +258,7 @@ func TestLabelEventsMeetTheirConditions(t *testing.T) {
 			}
 		}
 	}
-	if len(met) != 6 {
+	if len(met) != 7 {
 		t.Errorf("the conditions were met %v times", met)
 	}
 	traffic := f.TakeTraffic()

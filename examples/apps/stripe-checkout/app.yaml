@@ -22,6 +22,7 @@ sources:
       charge.dispute.created: report
       charge.dispute.updated: report  # the reason may change
       charge.dispute.closed: report
+      charge.dispute.funds_reinstated: report
 
 events:
   payment:  # your checkout sends this, and puts its id into the PaymentIntent's metadata as "attempt"
@@ -60,11 +61,18 @@ events:
       reason: {type: string, from: [data.object.reason, data.object.cancellation_reason, data.object.fraud_details.user_report]}
       earlier: {type: string, from: [data.previous_attributes.reason, data.previous_attributes.fraud_details.user_report]}
       status: {type: string, from: data.object.status}
+      inquiry: {type: bool, value: "has(status) && status.startsWith('warning_')"}  # the bank only asks
       captured: {type: bool, from: data.object.captured}
       currency: {type: string, from: data.object.currency}
       stripe_amount: {type: int, from: [data.object.amount_refunded, data.object.amount]}
-      # ISK and UGX have no minor unit, but Stripe sends them with two extra zeros.
-      cents: {type: int, value: "int(stripe_amount / (has(currency) && currency in ['isk', 'ugx'] ? 100 : 1))"}
+      moves: {type: [{amount: int, exchange_rate: double}], from: data.object.balance_transactions}
+      # A dispute that is won in part ends as lost. Only its transactions, in your payout currency, have the part.
+      returned:
+        type: double
+        value: "moves.filter(m, m.amount > 0).map(m, m.amount / (has(m.exchange_rate) ? m.exchange_rate : 1.0)).sum()"
+      # Stripe's minor units differ from ISO 4217 for three currencies.
+      divisor: {type: double, value: "!has(currency) ? 1.0 : currency in ['isk', 'ugx'] ? 100.0 : currency == 'mga' ? 0.01 : 1.0"}
+      cents: {type: int, value: "int(math.round((stripe_amount - (has(returned) ? returned : 0.0)) / divisor))"}
     id: id
     time: at
     store: declared
@@ -79,14 +87,20 @@ labels:
   refund: {of: payment, by: report.about, where: kind == 'charge.refunded' && captured, amount: report.cents, running: true}
   disputed: {of: payment, by: report.about, where: kind.startsWith('charge.dispute.'), amount: report.cents, running: true,
     value: "!(has(status) && status in ['won', 'warning_closed'])"}
+  inquiry:  # true until an inquiry about fraud is closed, or becomes a dispute
+    of: payment
+    by: report.about
+    where: kind.startsWith('charge.dispute.') && (reason == 'fraudulent' || earlier == 'fraudulent')
+    value: "reason == 'fraudulent' && inquiry && status != 'warning_closed'"
   fraud:  # the README has a table of what sets and clears it
     of: payment
     by: report.about
     where: kind.startsWith('radar.') ||
-      reason == 'fraudulent' && kind != 'charge.refunded' && !(has(status) && status == 'warning_closed') ||
+      !inquiry && !(kind in ['charge.refunded', 'charge.dispute.funds_reinstated']) && (reason == 'fraudulent' ||
       reason in ['unrecognized', 'debit_not_authorized'] && status in ['lost', 'won'] ||
-      has(earlier) && earlier == 'fraudulent' && !(reason in ['unrecognized', 'debit_not_authorized'])
-    value: "!(has(status) && status == 'won' || has(earlier) && earlier == 'fraudulent')"
+      has(earlier) && earlier == 'fraudulent' && !(reason in ['unrecognized', 'debit_not_authorized']))
+    value: kind.startsWith('radar.') ||
+      has(reason) && reason in ['fraudulent', 'unrecognized', 'debit_not_authorized'] && !(has(status) && status == 'won')
     after: 60d  # a payment without a report then counts as genuine, unless it failed
 
 entities:
@@ -104,6 +118,7 @@ entities:
       customers: {distinct: payment.customer, over: 30d}
       failures: {count: failed, over: 1d}
       frauds: {count: fraud}  # a window would miss the dispute of an older payment
+      inquiries: {count: inquiry}
   device:
     key: device
     features:
@@ -129,7 +144,7 @@ derive:
 models:
   risk:
     learn: fraud
-    # Every number but cents and account.usual, whose unit depends on the currency.
+    # Not cents and account.usual, whose unit depends on the currency.
     inputs: [size, ratio, new_device, abroad, customer.orders, customer.cards, customer.failures, customer.stolen,
       card.customers, card.failures, card.frauds, device.cards_1h, device.cards_7d, device.failures, device.stolen,
       device.risk]
@@ -147,6 +162,7 @@ decide:
       - {name: many_failures, when: customer.failures >= 5 || has(card.failures) && card.failures >= 5, then: decline}
       - {name: high_risk, when: risk >= 0.8, then: decline}
       - {name: medium_risk, when: risk >= 0.3, then: review}
+      - {name: open_inquiry, when: has(card.inquiries) && card.inquiries > 0, then: review}
       - {name: tried_stolen_card, when: customer.stolen > 0 || has(device.stolen) && device.stolen > 0, then: review}
       # The model replaces these rules once it is trained.
       - name: many_cards
@@ -176,6 +192,20 @@ tests:  # granary app test app.yaml
     - {send: payment, with: {id: ch_1, customer: eve, card: c1, cents: 900}}
     - {send: report, with: {type: charge.dispute.created, data: {object: {charge: ch_1, reason: fraudulent}}}, after: 400d}
     - {send: payment, with: {id: try2, customer: bob, card: c1, cents: 900}, expect: {rule: known_fraud}}
+  a card is reviewed while an inquiry is open, and declined only after a dispute:
+    - {send: payment, with: {id: ch_$n, customer: u$n, card: c$n, cents: 900}, repeat: 2}
+    - send: report
+      with: {type: charge.dispute.created, data: {object: {charge: ch_$n, reason: fraudulent, status: warning_needs_response}}}
+      repeat: 2
+    - {send: payment, with: {id: try1, customer: u1, card: c1, cents: 900}, expect: {rule: open_inquiry}}
+    - send: report
+      with: {type: charge.dispute.updated, data: {object: {charge: ch_2, reason: fraudulent, status: needs_response}}}
+      after: 5d
+    - send: report
+      with: {type: charge.dispute.closed, data: {object: {charge: ch_1, reason: fraudulent, status: warning_closed}}}
+      after: 115d
+    - {send: payment, with: {id: try2, customer: u1, card: c1, cents: 900}, expect: {outcome: approve}}
+    - {get: card, key: c2, expect: {features: {frauds: 1, inquiries: 0}}}
   a success undoes a failed authentication:
     - {send: payment, with: {id: try1, customer: ada, card: c1, cents: 900}}
     - {send: result, with: {type: payment_intent.payment_failed, data: {object: {id: pi_1, metadata: {attempt: try1}}}}}

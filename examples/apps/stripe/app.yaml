@@ -36,8 +36,9 @@ events:
       card: {type: string, from: data.object.payment_method_details.card.fingerprint}
       currency: {type: string, from: data.object.currency}
       stripe_amount: {type: int, from: data.object.amount}
-      # ISK and UGX have no minor unit, but Stripe sends them with two extra zeros.
-      cents: {type: int, value: "int(stripe_amount / (has(currency) && currency in ['isk', 'ugx'] ? 100 : 1))"}
+      # Stripe's minor units differ from ISO 4217 for three currencies.
+      unit: {type: double, value: "!has(currency) ? 1.0 : currency in ['isk', 'ugx'] ? 100.0 : currency == 'mga' ? 0.01 : 1.0"}
+      cents: {type: int, value: int(math.round(stripe_amount / unit))}
     id: id
     time: at
     store: declared  # names and addresses are not stored
@@ -56,9 +57,9 @@ events:
       returned: {type: int, from: data.object.amount_refunded}  # the total so far
       # Older API versions report the rest of a partial capture as refunded.
       rest: {type: int, value: "!has(taken) || has(api_version) && api_version >= '2025-03-31' ? 0 : authorized - taken"}
-      unit: {type: int, value: "has(currency) && currency in ['isk', 'ugx'] ? 100 : 1"}
-      captured_cents: {type: int, value: int(taken / unit)}
-      refunded_cents: {type: int, value: int((returned - rest) / unit)}
+      unit: {type: double, value: "!has(currency) ? 1.0 : currency in ['isk', 'ugx'] ? 100.0 : currency == 'mga' ? 0.01 : 1.0"}
+      captured_cents: {type: int, value: int(math.round(taken / unit))}
+      refunded_cents: {type: int, value: int(math.round((returned - rest) / unit))}
     id: id
     time: at
     store: declared
@@ -71,6 +72,7 @@ events:
       reason: {type: string, from: [data.object.reason, data.object.cancellation_reason, data.object.fraud_details.user_report]}
       earlier: {type: string, from: [data.previous_attributes.reason, data.previous_attributes.fraud_details.user_report]}
       status: {type: string, from: data.object.status}
+      inquiry: {type: bool, value: "has(status) && status.startsWith('warning_')"}  # the bank only asks
     id: id
     time: at
     store: declared
@@ -82,7 +84,8 @@ events:
       charge: {type: string, from: data.object.charge, required: true}
       currency: {type: string, from: data.object.currency}
       stripe_amount: {type: int, from: data.object.amount}
-      cents: {type: int, value: "int(stripe_amount / (has(currency) && currency in ['isk', 'ugx'] ? 100 : 1))"}
+      unit: {type: double, value: "!has(currency) ? 1.0 : currency in ['isk', 'ugx'] ? 100.0 : currency == 'mga' ? 0.01 : 1.0"}
+      cents: {type: int, value: int(math.round(stripe_amount / unit))}
     id: id
     time: at
     store: declared
@@ -94,7 +97,16 @@ events:
       charge: {type: string, from: data.object.charge, required: true}
       currency: {type: string, from: data.object.currency}
       stripe_amount: {type: int, from: data.object.amount}
-      cents: {type: int, value: "int(-stripe_amount / (has(currency) && currency in ['isk', 'ugx'] ? 100 : 1))"}
+      status: {type: string, from: data.object.status}
+      moves: {type: [{amount: int, exchange_rate: double}], from: data.object.balance_transactions}
+      # A dispute that is won in part ends as lost. Only its transactions, in your payout currency, have the part.
+      returned:
+        type: double
+        value: "moves.filter(m, m.amount > 0).map(m, m.amount / (has(m.exchange_rate) ? m.exchange_rate : 1.0)).sum()"
+      unit: {type: double, value: "!has(currency) ? 1.0 : currency in ['isk', 'ugx'] ? 100.0 : currency == 'mga' ? 0.01 : 1.0"}
+      cents:
+        type: int
+        value: "int(math.round(-(has(returned) && status != 'won' ? returned : double(stripe_amount)) / unit))"
     id: id
     time: at
     store: declared
@@ -113,14 +125,19 @@ labels:
   refund: {of: charge, by: update.charge, where: kind == 'charge.refunded' && captured && refunded_cents > 0,
     amount: update.refunded_cents, running: true}
   chargeback: {of: charge, by: [withdrawal.charge, reinstatement.charge], amount: [withdrawal.cents, reinstatement.cents]}
+  inquiry:  # true until an inquiry about fraud is closed, or becomes a dispute
+    of: charge
+    by: report.charge
+    where: kind.startsWith('charge.dispute.') && (reason == 'fraudulent' || earlier == 'fraudulent')
+    value: "reason == 'fraudulent' && inquiry && status != 'warning_closed'"
   fraud:  # the README has a table of what sets and clears it
     of: charge
     by: report.charge
-    where: kind.startsWith('radar.') ||
-      reason == 'fraudulent' && !(has(status) && status == 'warning_closed') ||
+    where: kind.startsWith('radar.') || !inquiry && (reason == 'fraudulent' ||
       reason in ['unrecognized', 'debit_not_authorized'] && status in ['lost', 'won'] ||
-      has(earlier) && earlier == 'fraudulent' && !(reason in ['unrecognized', 'debit_not_authorized'])
-    value: "!(has(status) && status == 'won' || has(earlier) && earlier == 'fraudulent')"
+      has(earlier) && earlier == 'fraudulent' && !(reason in ['unrecognized', 'debit_not_authorized']))
+    value: kind.startsWith('radar.') ||
+      has(reason) && reason in ['fraudulent', 'unrecognized', 'debit_not_authorized'] && !(has(status) && status == 'won')
     otherwise: false
     unless: unpaid  # such a charge cannot be disputed, so it does not count as genuine, and its case closes
 
@@ -136,6 +153,7 @@ entities:
     features:
       failures: {count: failed, over: 1d}
       frauds: {count: fraud}  # a window would miss the dispute of an older payment
+      inquiries: {count: inquiry}
   account:  # amounts add up only within a currency
     key: [customer, currency]
     features:
@@ -162,6 +180,7 @@ decide:
     entity: customer
     rules:
       - {name: known_fraud, when: has(card.frauds) && card.frauds > 0, then: review}
+      - {name: open_inquiry, when: has(card.inquiries) && card.inquiries > 0, then: review}
       - {name: card_testing, when: has(customer.cards) && customer.cards >= 3 && customer.failures >= 3, then: review}
       - {name: page_testing, when: has(intent.cards) && intent.cards >= 3 && intent.failures >= 3, then: review}
       - {name: guest_testing, when: guest && crowd.failures >= 10 && crowd.failures > crowd.charges / 2, then: review}
@@ -205,6 +224,18 @@ tests:  # granary app test app.yaml
     - send: reinstatement
       with: {type: charge.dispute.funds_reinstated, data: {object: {id: dp_1, charge: ch_1, amount: 600}}}
     - {get: account, key: ada/eur, expect: {features: {disputed: 0}}}
+  of a dispute that is won in part, the rest counts:
+    - {send: charge, with: {data: {object: {id: ch_$n, customer: ada, amount: 1000, currency: eur}}}, repeat: 2}
+    - send: reinstatement
+      with: {type: charge.dispute.funds_reinstated, data: {object: {id: dp_1, charge: ch_1, amount: 1000, status: lost,
+        balance_transactions: [{amount: -1000}, {amount: 300}]}}}
+      repeat: 2
+    - {send: withdrawal, with: {data: {object: {id: dp_$n, charge: ch_$n, amount: 1000}}}, repeat: 2}
+    - {get: account, key: ada/eur, expect: {features: {disputed: 1700}}}
+    - send: reinstatement  # in another payout currency
+      with: {type: charge.dispute.funds_reinstated, data: {object: {id: dp_2, charge: ch_2, amount: 1000, status: lost,
+        balance_transactions: [{amount: 500, exchange_rate: 1.25}, {amount: -1100, exchange_rate: 1.1}]}}}
+    - {get: account, key: ada/eur, expect: {features: {disputed: 1300}}}
   the latest total of the refunds counts:
     - {send: charge, with: {data: {object: {id: ch_1, customer: ada, amount: 1000, currency: eur}}}}
     - {send: update, with: {type: charge.refunded, data: {object: {id: ch_1, captured: true, amount_refunded: 300}}}}
@@ -217,6 +248,10 @@ tests:  # granary app test app.yaml
     - {send: update, with: {type: charge.captured, data: {object: {id: ch_1, captured: true, amount: 50000, currency: isk}}}}
     - {send: withdrawal, with: {data: {object: {id: dp_1, charge: ch_1, amount: 40000, currency: isk}}}}
     - {get: account, key: ada/isk, expect: {features: {paid: 500, refunded: 100, disputed: 400}}}
+  an amount in MGA has a minor unit:
+    - {send: charge, with: {data: {object: {id: ch_1, customer: ada, amount: 57, currency: mga}}}}
+    - {send: update, with: {type: charge.captured, data: {object: {id: ch_1, captured: true, amount: 57, currency: mga}}}}
+    - {get: account, key: ada/mga, expect: {features: {paid: 5700}}}
   a customer who got most of the money back is reviewed:
     - send: charge
       with: {data: {object: {id: ch_$n, customer: ada, amount: 1000, currency: eur}}}
@@ -242,6 +277,17 @@ tests:  # granary app test app.yaml
     - {send: report, with: {type: charge.dispute.closed, data: {object: {charge: ch_1, reason: fraudulent, status: won}}}}
     - {send: reinstatement, with: {data: {object: {id: dp_1, charge: ch_1, reason: fraudulent, amount: 600}}}}
     - {get: card, key: f, expect: {features: {frauds: 0}}}
+  a card is reviewed only while an inquiry is open:
+    - {send: charge, with: {data: {object: {id: ch_1, payment_method_details: {card: {fingerprint: f}}}}}}
+    - send: report
+      with: {type: charge.dispute.created, data: {object: {charge: ch_1, reason: fraudulent, status: warning_needs_response}}}
+    - send: charge
+      with: {data: {object: {id: ch_2, payment_method_details: {card: {fingerprint: f}}}}}
+      expect: {rule: open_inquiry}
+    - send: report
+      with: {type: charge.dispute.closed, data: {object: {charge: ch_1, reason: fraudulent, status: warning_closed}}}
+      after: 120d
+    - {get: card, key: f, expect: {features: {frauds: 0, inquiries: 0}}}
   a charge after three failed cards is reviewed:
     - send: charge
       with: {data: {object: {id: ch_$n, customer: eve, payment_method_details: {card: {fingerprint: f$n}}}}}
