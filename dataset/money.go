@@ -28,6 +28,9 @@ var (
 	apiID      = lazyregexp.MustCompile(`^(ch|pi|py)_|^[a-z]{2,5}_[A-Za-z0-9]{14,}$`)
 )
 
+// providerByMember has a member that only the objects of each provider have.
+var providerByMember = map[string]monetary.Provider{"pspReference": monetary.Adyen, "livemode": monetary.Stripe}
+
 func inMinorUnits(column, unit string) bool {
 	return unit == "minor" || unit == "" && monetary.InMinorUnits(column)
 }
@@ -43,6 +46,8 @@ type money struct {
 	unitOpen, matters bool
 	// fromAPI means that the rows look like those of a payment API.
 	fromAPI bool
+	// provider is set if the rows are objects of that API.
+	provider monetary.Provider
 }
 
 // newMoney may replace *code with the column that belongs to the amount.
@@ -57,6 +62,9 @@ func newMoney(t *tabular.Table, amount, code *tabular.Column, o Options) (*money
 	}
 	for _, name := range apiColumns {
 		m.fromAPI = m.fromAPI || slices.Contains(t.Header, name)
+	}
+	for _, name := range t.Header {
+		m.provider = cmp.Or(m.provider, providerByMember[name[strings.LastIndex(name, ".")+1:]])
 	}
 	for _, c := range t.Spare() {
 		name := tabular.Normalize(c.Name)
@@ -90,7 +98,11 @@ func (m *money) read(r *tabular.Row, c *tabular.Column) (cents int64, code strin
 	if m.unitOpen && r.Err == nil {
 		m.unitOpen, m.matters = !strings.Contains(amount.Value, ".") && amount.Currency == "", m.matters || digits > 0
 	}
-	return m.scale(r, c, amount.Value, digits), code, amount.Side
+	cents = m.scale(r, c, amount.Value, digits)
+	if m.minor {
+		cents = int64(math.Round(m.provider.ToISO(float64(cents), code)))
+	}
+	return cents, code, amount.Side
 }
 
 // code returns the currency of an amount, given the code or symbol in its cell.

@@ -65,6 +65,10 @@ func TestUnitsAndCurrencies(t *testing.T) {
 		{"amount,Card Currency", "1500,JPY", "--map 'currency=Card Currency'", Options{}},
 		{"amount,Card Currency", "15,JPY", "[1500]", ignoring("Card Currency")},
 		{"amount,Currency Rate", "15,1.1", "[1500]", Options{}},
+		{"amount,currency,livemode", "500,isk,true|5,mga,true|500,huf,true", "[5ISK 500MGA 500HUF]",
+			Options{AmountUnit: "minor"}},
+		{"amount,currency,pspReference", "500,CLP,a|5,IDR,b", "[5CLP 500IDR]", Options{AmountUnit: "minor"}},
+		{"amount,currency,pspReference", "500.00,CLP,a|5.00,IDR,b", "[500CLP 500IDR]", Options{}},
 	})
 }
 

@@ -61,7 +61,8 @@ func printExperiment(a *cli.App, s *appv1.Spec, e *appv1.Experiment) error {
 func amountDivisor(s *appv1.Spec, label, currency string) float64 {
 	divisor := 1.0
 	for _, source := range spec.Find(s.GetLabels(), label).GetSources() {
-		divisor = max(divisor, monetary.Divisor(source.Amount, currency))
+		inISO := spec.ProviderOf(s, source.Event, source.Amount).ToISO(1, currency)
+		divisor = max(divisor, monetary.Divisor(source.Amount, currency)/inISO)
 	}
 	return divisor
 }

@@ -1,7 +1,7 @@
 import type { Page } from '@playwright/test';
 import { readFile } from 'node:fs/promises';
 import type { Spec } from '../src/lib/apps';
-import { amountUnit, withUnit } from '../src/views/review/units';
+import { amountUnit, namedUnit, withUnit } from '../src/views/review/units';
 import { linesOf } from '../src/views/sql/lines';
 import type { Cell } from '../src/views/sql/result';
 import { analystTest as test, button, expect, expectPresentable, panel, screenshot, url } from './fixtures';
@@ -30,6 +30,19 @@ entities:
   shop: {key: shop, features: {refunded: {sum: refund.amount}}}
 decide:
   payment: {rules: [{name: large, when: cents > 50000, then: review}]}`;
+
+test("a provider's amounts have its minor units", () => {
+  const cents = { name: 'cents', type: 'TYPE_INT', from: ['NotificationRequestItem.amount.value'] };
+  const spec: Spec = {
+    sources: [{ name: 'hook', verify: 'adyen', routes: [{ events: ['payment', 'update'] }] }],
+    events: ['payment', 'update'].map((name) => ({ name, fields: [cents] })),
+    labels: [{ name: 'refund', event: 'payment', sources: [{ event: 'update', amount: 'cents' }] }],
+  };
+  for (const unit of [namedUnit(spec, 'payment', 'cents'), amountUnit(spec, 'refund')]) {
+    const texts = ['CLP', 'IDR', 'EUR'].map((c) => withUnit({ intValue: '3000' }, unit, c));
+    expect(texts).toEqual(['30 CLP', '3,000.00 IDR', '30.00 EUR']);
+  }
+});
 
 test("a label's amount has the unit of its event's amount, unless its name has one", () => {
   function text(paid: string, refunded: string, currency: string, decided?: string) {

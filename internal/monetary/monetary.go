@@ -63,6 +63,41 @@ func Digits(currency string) int {
 	return 2
 }
 
+// Provider is a payment provider whose minor units differ from ISO 4217 for some currencies. The zero value follows it.
+type Provider string
+
+// The providers.
+const (
+	Adyen  Provider = "adyen"
+	Stripe Provider = "stripe"
+)
+
+// providerDigits follows the providers' pages on currencies. Stripe's special cases HUF and TWD concern only payouts.
+var providerDigits = map[Provider]map[string]int{
+	Adyen:  {"CLP": 2, "CVE": 0, "IDR": 0, "ISK": 2},
+	Stripe: {"ISK": 2, "MGA": 0, "UGX": 2},
+}
+
+// Digits returns the decimals with which the provider writes a currency.
+func (p Provider) Digits(currency string) int {
+	if digits, differs := providerDigits[p][strings.ToUpper(currency)]; differs {
+		return digits
+	}
+	return Digits(currency)
+}
+
+// ToISO converts an amount from the provider's minor unit to that of ISO 4217.
+func (p Provider) ToISO(amount float64, currency string) float64 {
+	if p == "" {
+		return amount
+	}
+	shift := Digits(currency) - p.Digits(currency)
+	if shift < 0 { // 0.01 is not exact
+		return amount / math.Pow10(-shift)
+	}
+	return amount * math.Pow10(shift)
+}
+
 // InMinorUnits reports whether the name of an amount says so, as amount_cents does.
 func InMinorUnits(name string) bool {
 	words := word.FindAllString(name, -1)

@@ -88,9 +88,10 @@ func indexVersion(v *plan.Version) uint64 {
 			&appv1.EntitySpec{Name: e.Name, Key: e.Key, Roles: e.Roles, Generation: e.Generation, StoredAs: e.StoredAs})
 	}
 	for _, d := range v.Spec.Decide {
-		used.Decide = append(used.Decide, &appv1.DecideSpec{Name: d.Name, Amount: d.Amount})
 		e := v.Event(d.Name)
-		if column := e.Amount().Column; column >= len(e.Fields) { // its id stands for its definition
+		amount := e.Amount()
+		used.Decide = append(used.Decide, &appv1.DecideSpec{Name: d.Name, Amount: d.Amount + string(amount.Provider)})
+		if column := amount.Column; column >= len(e.Fields) { // its id stands for its definition
 			used.Derived = append(used.Derived, &appv1.Derived{Name: fmt.Sprint(e.Columns[column].ID)})
 		}
 	}

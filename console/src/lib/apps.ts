@@ -92,7 +92,7 @@ export interface Spec {
     shownBy?: string;
     parent?: string;
   }[];
-  sources?: { name: string }[];
+  sources?: { name: string; verify?: string; routes?: { events?: string[] }[] }[];
   entities?: EntitySpec[];
   labels?: {
     name: string;

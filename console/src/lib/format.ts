@@ -20,6 +20,11 @@ export function bytes(n: Int64 = '0'): string {
   return `${decimal(Number(n) / 1024 ** power)} ${['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB', 'EiB'][power]}`;
 }
 
+const providerDigits: Record<string, Partial<Record<string, number>> | undefined> = {
+  adyen: { CLP: 2, CVE: 0, IDR: 0, ISK: 2 },
+  stripe: { ISK: 2, MGA: 0, UGX: 2 },
+};
+
 /** Mirrors internal/monetary, which follows ISO 4217. Intl has the display digits of CLDR, which differ. */
 export function minorDigits(currency: string): number {
   if (/^(BIF|CLP|DJF|GNF|ISK|JPY|KMF|KRW|PYG|RWF|UGX|UYI|VND|VUV|XAF|XOF|XPF)$/i.test(currency)) return 0;
@@ -35,12 +40,13 @@ export function inMinorUnits(field: string): boolean {
   return /(cents?|pence|minor|minorunits?)$/i.test(words.join('')) || words.some((word) => unit.test(word));
 }
 
-/** Writes an amount of minor units in major units. An unknown currency has two decimals. */
-export function money(minor: Int64 | number = '0', currency = ''): string {
+/** Writes an amount of minor units, which may be a provider's, in major units. An unknown currency has two decimals. */
+export function money(minor: Int64 | number = '0', currency = '', provider = ''): string {
   if (/^\d+$/.test(currency)) return `${decimal(Number(minor))} minor units of ${currency}`; // a numeric ISO code
   const digits = minorDigits(currency);
+  const sent = providerDigits[provider]?.[currency.toUpperCase()] ?? digits;
   // A decimal string is formatted exactly.
-  const amount = typeof minor === 'number' ? minor / 10 ** digits : (`${minor}e-${digits}` as `${number}`);
+  const amount = typeof minor === 'number' ? minor / 10 ** sent : (`${minor}e-${sent}` as `${number}`);
   const format = new Intl.NumberFormat(locale, { minimumFractionDigits: digits, maximumFractionDigits: digits });
   return `${format.format(amount)} ${currency}`.trim();
 }

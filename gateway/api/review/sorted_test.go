@@ -37,6 +37,44 @@ func TestCaseWithFreeTextAsItsCurrencyHasNoAmount(t *testing.T) {
 	}
 }
 
+func TestAmountsOfProvidersAreInISOUnits(t *testing.T) {
+	const file = `
+app: pay
+events:
+  payment: {fields: {id: string, card: string, currency: string, cents: {type: int, from: PATH}}, id: id}
+entities: {card: {key: card, features: {spent: {sum: payment.cents}}}}
+decide: {payment: {rules: [{name: all, when: cents > 0, then: review}]}}
+`
+	for _, c := range []struct{ verify, path, want string }{
+		{"adyen", "NotificationRequestItem.amount.value",
+			"[UGX 700 JPY 700 IDR 70000 CVE 70000 MGA 700 ISK 7 CLP 7 KWD 700]"},
+		{"stripe", "data.object.amount", "[MGA 70000 JPY 700 CLP 700 UGX 7 ISK 7 IDR 700 CVE 700 KWD 700]"},
+		{"stripe", "data.object.metadata.cents", "[UGX 700 JPY 700 ISK 700 CLP 700 MGA 700 IDR 700 CVE 700 KWD 700]"},
+	} {
+		t.Run(c.path, func(t *testing.T) {
+			d := start(t)
+			source := strings.Replace(file, "PATH", c.path, 1)
+			d.Apply(source)
+			amount := `"` + strings.ReplaceAll(c.path, ".", `":{"`) + `":700` + strings.Repeat("}", strings.Count(c.path, "."))
+			for _, code := range strings.Fields("clp cve idr isk jpy kwd mga ugx") {
+				d.Send("payment", fmt.Sprintf(`{"id":%q,"card":"ada","currency":%[1]q,%s}`, code, amount))
+			}
+			largestFirst := &pb.ListCasesRequest{Order: pb.Order_ORDER_AMOUNT} // and then the newest
+			testkit.Eventually(t, "8 cases", func() bool { return len(d.list(largestFirst)) == 8 })
+			d.Apply(source + "sources: {hook: {verify: " + c.verify + ", events: {paid: payment}}}")
+			var got []any
+			cases := d.list(largestFirst)
+			for _, c := range cases {
+				got = append(got, c.Currency, c.GetAmount())
+			}
+			if fmt.Sprint(got) != c.want {
+				t.Errorf("got %v, want %s", got, c.want)
+			}
+			d.AwaitFeatures("card", "ada", map[string]any{"spent": 5600})
+		})
+	}
+}
+
 func TestColumnsFollowTheActiveVersion(t *testing.T) {
 	d := start(t)
 	d.Apply(priced)

@@ -20,6 +20,8 @@ type Amount struct {
 	Column int
 	// FixedCurrency is the one in the amount's name. CurrencyField is empty if all amounts are in one currency.
 	FixedCurrency, CurrencyField string
+	// Provider is set if the field has a provider's minor units.
+	Provider monetary.Provider
 
 	event *Event
 }
@@ -38,6 +40,7 @@ func (e *Event) FieldAmount() Amount {
 // AmountNamed returns the amount in a field or derived value.
 func (e *Event) AmountNamed(name string) Amount {
 	a := Amount{Field: name, Column: spec.Index(e.Columns, name), FixedCurrency: monetary.CurrencyInName(name), event: e}
+	a.Provider = spec.ProviderOf(e.file, e.Name, name)
 	field := spec.CurrencyField(e.EventSpec)
 	if a.FixedCurrency == "" && !e.derivesFrom(a.Column, spec.Index(e.Fields, field)) {
 		a.CurrencyField = field
@@ -55,15 +58,19 @@ func (e *Event) derivesFrom(column, field int) bool {
 	return slices.Contains(needed, field)
 }
 
-// Of returns a row's amount in the unit of the field, and whether it has one.
+// Of returns a row's amount in the unit of the field, and whether it has one. Minor units are those of ISO 4217.
 func (a Amount) Of(row Row) (float64, bool) {
 	if a.Field == "" {
 		return 0, false
 	}
-	if n, ok := row[a.Column].(int64); ok {
-		return float64(n), true
-	}
 	amount, ok := row[a.Column].(float64)
+	if n, isInt := row[a.Column].(int64); isInt {
+		amount, ok = float64(n), true
+	}
+	if a.Provider != "" {
+		currency, _ := a.Currency(row)
+		amount = a.Provider.ToISO(amount, currency)
+	}
 	return amount, ok
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/granary-dev/granary/internal/excerpt"
 	"github.com/granary-dev/granary/internal/lazyregexp"
+	"github.com/granary-dev/granary/internal/monetary"
 	"github.com/granary-dev/granary/internal/spelling"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
@@ -183,6 +184,36 @@ func (p *parser) routedEvents(n *yaml.Node) (names []string) {
 		names = append(names, name)
 	}
 	return names
+}
+
+// providers has the schemes of payment providers, with the start of the paths to their amounts.
+var providers = map[string]struct {
+	name   monetary.Provider
+	prefix string
+}{
+	VerifyAdyen:         {monetary.Adyen, AdyenItem + "."},
+	VerifyAdyenPlatform: {monetary.Adyen, "data."},
+	VerifyStripe:        {monetary.Stripe, "data.object."},
+}
+
+// ProviderOf returns the provider whose minor units a field has, or "". All paths of such a field lead to amounts of
+// that provider, and its name says that it is in minor units.
+func ProviderOf(s *appv1.Spec, event, field string) monetary.Provider {
+	root := Root(s, event)
+	paths := Find(root.GetFields(), field).GetFrom()
+	if len(paths) == 0 || !monetary.InMinorUnits(field) {
+		return ""
+	}
+	for _, source := range s.Sources {
+		provider, known := providers[source.Verify]
+		isForeign := func(path string) bool { // metadata has the merchant's own values
+			return !strings.HasPrefix(path, provider.prefix) || strings.Contains(path, "metadata")
+		}
+		if known && len(typesRoutedTo(source, root.Name)) > 0 && !slices.ContainsFunc(paths, isForeign) {
+			return provider.name
+		}
+	}
+	return ""
 }
 
 // DescribeSource returns the keys of a source, with its defaults. Those without a value end in ": ".

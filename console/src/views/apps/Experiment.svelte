@@ -6,7 +6,7 @@
   import type { RankSpec, Spec } from '../../lib/apps';
   import { count, decimal, integer, money, plainAmount } from '../../lib/format';
   import type { Resource } from '../../lib/resource.svelte';
-  import { amountUnit, isMinor } from '../review/units';
+  import { amountUnit, isMinor, providerIn } from '../review/units';
   import type { Estimate, Experiment, RevenueReport } from './stats';
 
   interface Props {
@@ -30,8 +30,9 @@
     counts.flatMap(({ name, label, amount }) => {
       if (!amount) return [];
       const { currency = '', anyCurrency } = amount;
-      const minor = isMinor(amountUnit(spec, label)) && !anyCurrency;
-      const format = (n = 0) => (minor ? money(n, currency) : `${decimal(n)} ${currency}`.trim());
+      const unit = amountUnit(spec, label);
+      const minor = isMinor(unit) && !anyCurrency;
+      const format = (n = 0) => (minor ? money(n, currency, providerIn(unit)) : `${decimal(n)} ${currency}`.trim());
       return [{ ...amount, name, label: `${label} amount`, total: format(amount.sum), rate: undefined, format }];
     }),
   );

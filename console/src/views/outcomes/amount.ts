@@ -1,5 +1,6 @@
 // Finds the amount and currency of a type of event. Mirrors grains/app/plan/amount.go.
 import type { Field, Spec } from '../../lib/apps';
+import { inMinorUnits } from '../../lib/format';
 
 export interface Amount {
   /** A field or derived value. */
@@ -8,6 +9,8 @@ export interface Amount {
   currencyField?: string;
   /** The currency in the name, or ''. */
   fixedCurrency: string;
+  /** The provider whose minor units it has. */
+  provider?: string;
 }
 
 /** The codes of ISO 4217, without those that are also words. */
@@ -44,6 +47,26 @@ const usual = (fields: Field[], names: RegExp, types: RegExp) =>
   fields.find((f) => names.test(f.name.replaceAll('_', '')) && types.test(f.type))?.name;
 const declared = (spec: Spec, event: string) => spec.decide?.find((d) => d.name === event)?.amount;
 
+const providers: Partial<Record<string, [name: string, prefix: string]>> = {
+  adyen: ['adyen', 'NotificationRequestItem.'],
+  adyen_platform: ['adyen', 'data.'],
+  stripe: ['stripe', 'data.object.'],
+};
+
+/** Returns the provider whose minor units a field has. Mirrors spec.ProviderOf. */
+export function providerOf(spec: Spec, event: string, field: string): string | undefined {
+  const parent = spec.events?.find((e) => e.name === event)?.parent;
+  if (parent) return providerOf(spec, parent, field);
+  const paths = fieldsOf(spec, event).find((f) => f.name === field)?.from;
+  if (!paths || !inMinorUnits(field)) return undefined;
+  return spec.sources
+    ?.filter(({ routes }) => routes?.some(({ events }) => events?.includes(event)))
+    .map(({ verify = '' }) => providers[verify])
+    .find(
+      (provider) => provider && paths.every((path) => path.startsWith(provider[1]) && !path.includes('metadata')),
+    )?.[0];
+}
+
 /** Returns the field with an event's amount as it was paid, before a derived or computed value converts it. */
 export function paidField(spec: Spec, event: string): string | undefined {
   const [fields, name] = [fieldsOf(spec, event), declared(spec, event)];
@@ -62,5 +85,6 @@ export function amountOf(spec: Spec, event: string): Amount | undefined {
   const fixedCurrency = currencyInName(name);
   const currencyField = usual(fields, currencyNames, /STRING/);
   const hasOneCurrency = fixedCurrency || !currencyField || inputsOf(spec, name).has(currencyField);
-  return hasOneCurrency ? { name, fixedCurrency } : { name, fixedCurrency, currencyField };
+  const amount = { name, fixedCurrency, provider: providerOf(spec, event, name) };
+  return hasOneCurrency ? amount : { ...amount, currencyField };
 }

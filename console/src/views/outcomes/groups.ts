@@ -38,7 +38,7 @@ export function groupRate(group: Group, by: 'count' | 'amount'): string {
 export const rateTitle = ({ label }: Statements) => (label?.otherwiseFalse ? 'Mature rate' : 'Rate so far');
 
 export function sumText({ amount, wholeAmounts }: Statements, sum: Value | undefined, currency: string): string {
-  if (inMinorUnits(amount!.name)) return money(sum?.integer ?? numberOf(sum), currency);
+  if (inMinorUnits(amount!.name)) return money(sum?.integer ?? numberOf(sum), currency, amount!.provider);
   const exact = sum?.integer ? BigInt(sum.integer) : numberOf(sum);
   return `${plainAmount(exact, currency, wholeAmounts)} ${currency}`.trim();
 }

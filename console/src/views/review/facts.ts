@@ -5,7 +5,7 @@ import { type Reading, readingsOf } from '../entity/features';
 import { currencyOfEvent } from '../entity/members';
 import type { Case, Details } from './cases';
 import { featureSentence, namedSentence, type Sentence } from './sentences';
-import { expressionOf, fieldsOf, isNull, namedUnit, nounOf, unitOf } from './units';
+import { expressionOf, fieldsOf, isNull, isUnconverted, namedUnit, nounOf, unitOf } from './units';
 
 export interface Definitions {
   /** The version that decided. */
@@ -62,7 +62,7 @@ export function shownUnit(spec: Spec, c: Case, name: string) {
   const unit = columnUnit(spec, c.event, name);
   if (!isConverted(spec, c)) return unit;
   if (unit === 'major') return undefined;
-  return unit === 'cents' || unit === 'minor' ? 'minor units' : unit;
+  return isUnconverted(unit) ? 'minor units' : unit;
 }
 
 export function factOf(spec: Spec, details: Details, name: string, reading: Reading): Fact {

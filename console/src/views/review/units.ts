@@ -3,7 +3,7 @@ import type { Feature, Spec } from '../../lib/apps';
 import { count, decimal, inMinorUnits, money, plainAmount } from '../../lib/format';
 import type { Value } from '../entity/features';
 import { formatValue } from '../entity/values';
-import { currencyInName, paidField } from '../outcomes/amount';
+import { currencyInName, paidField, providerOf } from '../outcomes/amount';
 
 const lengths = { day: 86_400, hour: 3600, minute: 60, second: 1 };
 
@@ -66,8 +66,17 @@ export function measureOf(name: string): { noun: string; unit?: string } {
 export const isNull = (v: Value) => (v.listValue ? !v.listValue.values : !Object.keys(v).length);
 export const numberOf = (v: Value) => Number(v.intValue ?? v.doubleValue);
 
+/** A minor unit may name its provider, as in "cents of adyen". */
+export const providerIn = (unit = ''): string | undefined => unit.split(' of ')[1];
+
+function withProvider(unit: string | undefined, spec: Spec, event: string | undefined, field: string) {
+  const provider = isMinor(unit) && providerOf(spec, event ?? '', field);
+  return provider ? `${unit} of ${provider}` : unit;
+}
+
 /** Returns the currency of a minor unit, which is the event's unless the unit names one. */
-function currencyOf(unit: string, ofEvent: string): string | undefined {
+function currencyOf(named: string, ofEvent: string): string | undefined {
+  const [unit] = named.split(' of ');
   if (unit === 'cents' || unit === 'minor') return ofEvent;
   return unit === 'pence' ? 'GBP' : /^(\w+) cents$/.exec(unit)?.[1];
 }
@@ -88,7 +97,7 @@ export function withUnit(v: Value, unit?: string, eventCurrency = ''): string {
   const text = formatValue(undefined, v);
   if (!unit || Number.isNaN(numberOf(v))) return text;
   const currency = currencyOf(unit, eventCurrency);
-  if (currency !== undefined) return money(v.intValue ?? numberOf(v), currency);
+  if (currency !== undefined) return money(v.intValue ?? numberOf(v), currency, providerIn(unit));
   if (isMajor(unit)) {
     const code = unit === 'major' ? eventCurrency : unit.split(' ')[0];
     return `${plainAmount(numberOf(v), code)} ${code}`.trim();
@@ -142,7 +151,8 @@ export function amountUnit(spec: Spec, label: string): string | undefined {
   const field = spec.rank?.some(({ name }) => name === event) ? undefined : paidField(spec, event);
   if (!field && !own.minor) return stated;
   const paid = field ? moneyIn(spec, event, field) : {};
-  return [own.currency ?? paid.currency, (own.minor ?? paid.minor) ? 'cents' : 'major'].filter(Boolean).join(' ');
+  const unit = [own.currency ?? paid.currency, (own.minor ?? paid.minor) ? 'cents' : 'major'].filter(Boolean).join(' ');
+  return withProvider(unit, spec, source.event, source.amount);
 }
 
 /** Returns the label to which a field gives its amount. */
@@ -152,7 +162,7 @@ export const labelOfAmount = ({ labels }: Spec, event: string | undefined, field
 /** Returns the unit of a field or derived value. */
 export function namedUnit(spec: Spec, event: string | undefined, name: string): string | undefined {
   const label = labelOfAmount(spec, event, name);
-  return statedUnit(spec, event, name) ?? (label && amountUnit(spec, label));
+  return withProvider(statedUnit(spec, event, name), spec, event, name) ?? (label && amountUnit(spec, label));
 }
 
 /** Returns the one currency that a feature's condition admits. */
@@ -166,7 +176,7 @@ export function unitOf(f: Feature, spec: Spec): string | undefined {
   if (f.aggregate.endsWith('_RATE') || (f.aggregate.endsWith('_AVG') && takesBool(f))) return 'share';
   if (/COUNT|DISTINCT|STREAK|CLEAN/.test(f.aggregate) || takesBool(f)) return undefined;
   const unit = f.amountOf ? amountUnit(spec, f.amountOf) : namedUnit(spec, f.event, f.member ?? f.field?.name ?? '');
-  if ((unit === 'cents' || unit === 'minor') && onlyCurrency(f)) return `${onlyCurrency(f)} cents`;
+  if (unit && isUnconverted(unit) && onlyCurrency(f)) return unit.replace(/^\w+/, `${onlyCurrency(f)} cents`);
   if (unit === 'major' && onlyCurrency(f)) return `${onlyCurrency(f)} major`;
   return unit ?? (/TOP|LAST|FIRST|TOGETHER/.test(f.aggregate) ? 'code' : undefined);
 }
@@ -181,5 +191,7 @@ export function featureText(f: Feature, spec: Spec, v: Value = {}, currency = ''
 /** Adds the major units to the text of an event's member, as in "1250 (12.50 EUR)". */
 export function memberText(name: string, text: string, eventCurrency = '', unit = measureOf(name).unit): string {
   const currency = currencyOf(unit ?? '', eventCurrency);
-  return currency === undefined || !/^-?\d+$/.test(text) ? text : `${text} (${money(text, currency)})`;
+  return currency === undefined || !/^-?\d+$/.test(text)
+    ? text
+    : `${text} (${money(text, currency, providerIn(unit))})`;
 }
