@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"time"
 
 	"google.golang.org/grpc"
 
@@ -12,9 +13,9 @@ import (
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
 
-// publish sends messages to random keys. When stop ends, the producers finish their calls, so that every outcome is
-// known.
-func (r *run) publish(stop context.Context, progress func(driver.Progress)) error {
+// publish sends messages to random keys, and returns how long that took. When stop ends, the producers finish their
+// calls, so that every outcome is known.
+func (r *run) publish(stop context.Context, progress func(driver.Progress)) (seconds float64) {
 	count := driver.Sequence(r.Messages)
 	keys := driver.Feed[int]{
 		Next: func() (int, error) {
@@ -25,11 +26,12 @@ func (r *run) publish(stop context.Context, progress func(driver.Progress)) erro
 		Connect:  r.newProducer,
 		MaxBatch: client.MaxBatchMessages,
 	}
-	_, err := driver.Run(stop, keys, r.Options.Options, progress)
-	if errors.Is(err, context.Cause(stop)) {
-		return nil
+	load, err := driver.Run(stop, keys, r.Options.Options, progress)
+	if err != nil && !errors.Is(err, context.Cause(stop)) {
+		r.abort(err)
+		return 0
 	}
-	return err
+	return max(load.Seconds, time.Since(r.ledger.start).Seconds())
 }
 
 // producer publishes incompressible payloads, one batch at a time.

@@ -100,10 +100,7 @@ func Run(stop context.Context, o Options, publishing func(driver.Progress), drai
 	if !o.Backlog {
 		r.startConsumers()
 	}
-	if err := r.publish(stop, publishing); err != nil {
-		r.abort(err)
-	}
-	published := time.Since(r.ledger.start).Seconds()
+	published := r.publish(stop, publishing)
 	if o.Backlog {
 		r.startConsumers()
 	}
