@@ -191,7 +191,7 @@ func (c *grainCache) getNow(g *Get) error {
 	if err := c.place(a); err != nil {
 		return err
 	}
-	g.State, g.Seq, g.Time = nil, a.seq, a.time
+	g.State, g.Seq, g.Time, g.Load = nil, a.seq, a.time, a.loaded
 	if a.seq != 0 {
 		g.Position = entry.Position{Lineage: c.index.Splits.LineageOf(a.last), Index: a.last, Ordinal: a.ordinal}
 	}

@@ -28,6 +28,7 @@ type activation struct {
 	placed    bool // ordinal is known
 	time      int64
 	logic     uint32 // version that made the state
+	loaded    Load
 	snapshot  persistence.SnapshotPointer
 	since     int    // records since the snapshot
 	logged    volume // those of them that this activation has appended

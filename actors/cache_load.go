@@ -136,6 +136,7 @@ func (c *grainCache) foldFrom(a *activation, base persistence.State) error {
 		return err
 	}
 	a.state, a.since, a.logic = state, int(a.seq-a.snapshot.Seq), base.Logic
+	a.loaded = Load{Snapshot: base.Seq, Replayed: a.seq - base.Seq}
 	if last.Logic != 0 {
 		a.logic = last.Logic
 	}

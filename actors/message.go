@@ -195,6 +195,15 @@ type Get struct {
 	Seq      uint64
 	Position entry.Position
 	Time     int64
+	Load     Load
+}
+
+// Load says how a state was recovered. It is zero for a grain that has been in memory since its first record.
+type Load struct {
+	// Snapshot is the seq of the stored state that the replay started from, or 0 for the empty state.
+	Snapshot uint64
+	// Replayed counts the records after it.
+	Replayed uint64
 }
 
 // History asks for records of a grain.

@@ -188,6 +188,7 @@ func (rp *replayer) replayPast(p *past) error {
 		return f.fail(err)
 	}
 	g.State, g.Seq, g.Time = append([]byte(nil), data...), p.last.Seq, p.last.Time
+	g.Load = Load{Snapshot: base.Seq, Replayed: uint64(len(p.turns))}
 	if g.Seq != 0 {
 		g.Position = entry.Position{Lineage: rp.index.Splits.LineageOf(p.last.Index), Index: p.last.Index,
 			Ordinal: p.last.Ordinal}

@@ -156,6 +156,7 @@ func (w *warmer) follow(index uint64, r *entry.Record) {
 			w.cache.resize(a, a.kind.StateSize(a.state))
 		}
 		a.since++
+		a.loaded.Replayed++
 		a.inHead = false
 		w.cache.residents.touch(a)
 	}

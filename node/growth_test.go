@@ -90,7 +90,8 @@ func TestOneBecomesThree(t *testing.T) {
 		}
 		return true
 	})
-	c.told(0, "healthy: 2 nodes", "with 2 replicas each", "fault tolerance: 0 nodes (failover needs 3 nodes)")
+	c.told(0, "healthy: 2 nodes", "with 1 voter and 1 learner each",
+		"fault tolerance: 0 nodes (the loss of a node would stop up to ")
 	c.start(2)
 	c.settled(3)
 	c.told(1, "healthy: 3 nodes", "with 3 replicas each", "fault tolerance: 1 node")
@@ -111,6 +112,21 @@ func TestOneBecomesThree(t *testing.T) {
 	}
 	if got := c.called(1, 4); got != calls {
 		t.Errorf("without the first node %d events of the callers are known, %d were acknowledged", got, calls)
+	}
+}
+
+// A learner holds no election, so it never forgets its leader.
+func TestDeadVoterOfTwoLeadsNothing(t *testing.T) {
+	t.Parallel()
+	c := founded(t, 2)
+	c.start(1)
+	c.told(0, "healthy: 2 nodes", "with 1 voter and 1 learner each")
+	leader, _, _ := c.procs[0].node.dir.LeaderTerm(1)
+	victim := int(leader - 1)
+	c.kill(victim)
+	c.told(0, "degraded", "no leader")
+	if s := c.status(1 - victim); s.GetShardsLed() == s.GetShards() {
+		t.Errorf("every shard has a leader: %s", s.GetSentence())
 	}
 }
 

@@ -72,6 +72,7 @@ type Node struct {
 // Start opens the store, replays what the last run left behind, and returns when every shard leads, lacks the logic to
 // lead, or is in quarantine. In a cluster it returns when the node may serve clients.
 func Start(ctx context.Context, o Options) (*Node, error) {
+	began := time.Now()
 	o.setDefaults()
 	boot, peers := o.bootstrapConfig(), o.peerConfig()
 	store, err := bootstrap.OpenStore(ctx, &boot, peers, o.storeOptions())
@@ -100,7 +101,23 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 		return nil, err
 	}
 	n.logMissingLogic()
+	if store.Crashed {
+		n.logRecovery(time.Since(began))
+	}
 	return n, nil
+}
+
+// logRecovery reports what the node has recovered after a crash. Grains replay their own events when they are next used.
+func (n *Node) logRecovery(took time.Duration) {
+	var replicas, entries uint64
+	for _, s := range n.engine.Statuses() {
+		if s.ID != 0 && s.Err == nil {
+			replicas++
+			entries += s.Replayed
+		}
+	}
+	n.opts.Logger.Warn("recovered from a crash", "shards", replicas, "replayed_journal_entries", entries,
+		"took", took.Round(time.Millisecond))
 }
 
 func newNode(o Options, store *persistence.Store, local *versions.Local) *Node {

@@ -81,6 +81,9 @@ type Options struct {
 
 // Store is the one Pebble of a node.
 type Store struct {
+	// Crashed is set if the last process did not close the store.
+	Crashed bool
+
 	archive atomic.Pointer[archiveTier]
 
 	db      *pebble.DB
@@ -256,6 +259,7 @@ func Open(o Options) (*Store, error) {
 		tail: o.TailBytes, inline: o.InlineBytes, reserve: o.ReserveBytes, imageTable: imageTable, imageRead: imageRead,
 		opened:      &room{limit: o.OpenedBytes, of: map[uint64]int{}},
 		compactions: throttle.compactions, pacer: throttle.pacer, spans: spans, manifest: manifest,
+		Crashed: checked.Crashed,
 	}
 	s.metrics.last = db.Metrics()
 	s.tables, s.reads = p.MakeWriterOptions(len(p.Levels)-1, db.TableFormat()), p.MakeReaderOptions()

@@ -27,7 +27,8 @@ and leaves the cluster, and you can stop its process. It can rejoin only with an
 node cannot be drained.
 
 The drain runs in the background; repeat the command to see its progress. It warns if the remaining nodes
-would not survive the loss of a zone.
+would tolerate fewer failures, or not survive the loss of a zone. With two nodes, each shard has one voter, so the
+loss of either node stops half of the shards.
 
 JSON output: node, name, state (under_way, over, left, or none after --cancel), replicas, leaders, changed,
 warnings.`,

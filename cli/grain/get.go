@@ -28,11 +28,12 @@ func grainGetCommand(a *cli.App, t *cli.Target) *cobra.Command {
 		Short: "Show a grain's current or past state",
 		Long: `Shows a grain's state. The read includes every acknowledged event unless --stale is set. A grain
 without records has the empty state and seq 0. A scripted actor's state is shown as its script sees it.
+"loaded" says from which snapshot the state was recovered, and how many events were replayed after it.
 
 --at takes an RFC 3339 time, a UTC date or minute (2026-03-01, "2026-03-01 12:00"), or an age (10m, 2d12h).
 
-JSON output: grain, seq, position, time, logicVersion, stateType, state. The state is protobuf JSON, so 64-bit
-integers are strings.`,
+JSON output: grain, seq, position, time, logicVersion, load (snapshotSeq, replayed), stateType, state. The state
+is protobuf JSON, so 64-bit integers are strings.`,
 		Example: `  granary grain get account/42
   granary grain get account/42 --at 10m
   granary grain get account/42 -o json | jq .state`,
@@ -57,7 +58,7 @@ func (g *grainGet) addTo(cmd *cobra.Command) {
 }
 
 func (g *grainGet) request(cmd *cobra.Command, grain string) (*granaryv1.GetRequest, error) {
-	req := &granaryv1.GetRequest{Grain: grain, Stale: g.stale, Format: granaryv1.StateFormat_STATE_FORMAT_UNSPECIFIED}
+	req := &granaryv1.GetRequest{Grain: grain, Stale: g.stale, IncludeLoad: true}
 	bySeq, byTime := cmd.Flags().Changed("at-seq"), cmd.Flags().Changed("at")
 	switch {
 	case bySeq && byTime:
@@ -83,8 +84,14 @@ type stateJSON struct {
 	Position     string          `json:"position,omitempty"`
 	Time         string          `json:"time,omitempty"`
 	LogicVersion uint32          `json:"logicVersion,omitempty"`
+	Load         loadJSON        `json:"load,omitzero"`
 	StateType    string          `json:"stateType,omitempty"`
 	State        json.RawMessage `json:"state"`
+}
+
+type loadJSON struct {
+	SnapshotSeq uint64 `json:"snapshotSeq"`
+	Replayed    uint64 `json:"replayed"`
 }
 
 func getGrain(ctx context.Context, a *cli.App, t *cli.Target, req *granaryv1.GetRequest) error {
@@ -96,7 +103,7 @@ func getGrain(ctx context.Context, a *cli.App, t *cli.Target, req *granaryv1.Get
 		return a.PrintJSON(stateJSON{
 			Grain: got.GetGrain(), Seq: got.GetSeq(), Position: got.GetPosition(), Time: cli.JSONTime(got.GetTime()),
 			LogicVersion: got.GetLogicVersion(), StateType: typeName(got.GetState().GetTypeUrl()),
-			State: cli.Object(got.GetJson()),
+			Load: loadJSON{got.GetLoad().GetSnapshotSeq(), got.GetLoad().GetReplayed()}, State: cli.Object(got.GetJson()),
 		})
 	}
 	return showState(a, got)
@@ -115,10 +122,21 @@ func showState(a *cli.App, got *granaryv1.GetResponse) error {
 		line("version", fmt.Sprint(got.GetLogicVersion()))
 		line("position", got.GetPosition())
 	}
+	if load := got.GetLoad(); load != nil {
+		line("loaded", loadText(load))
+	}
 	if got.GetState() != nil {
 		line("state", typeName(got.GetState().GetTypeUrl()))
 	}
 	return a.PrintJSON(cli.Object(got.GetJson()))
+}
+
+func loadText(load *granaryv1.StateLoad) string {
+	replayed := "replayed " + cli.Plural(load.GetReplayed(), "event")
+	if load.GetSnapshotSeq() == 0 {
+		return "no snapshot; " + replayed
+	}
+	return fmt.Sprintf("snapshot at seq %d; %s", load.GetSnapshotSeq(), replayed)
 }
 
 // typeName is the full name of a message in the URL of an Any.

@@ -44,6 +44,8 @@ type Report struct {
 	Files, Bytes uint64
 	// Unflushed is how many bytes of WAL the store replays when it opens. Recycled files are larger than that.
 	Unflushed uint64
+	// Crashed is set if the last process did not close the store.
+	Crashed bool
 
 	manifest extent
 }
@@ -111,6 +113,7 @@ func (c *checker) run(ctx context.Context) error {
 		return err
 	}
 	closed, err := c.checkWALs(ctx, first)
+	c.Crashed = !closed
 	if tracked && !marked && !closed {
 		c.problem(WatermarkFile, 0, "is missing or corrupt after an unclean stop, so the WAL may be incomplete")
 	}

@@ -13,13 +13,30 @@ func TestBackupPage(t *testing.T)     { followPage(t, "docs/operations/backup.md
 func TestFraudPage(t *testing.T)      { followPage(t, "docs/reference/fraud.md") }
 func TestOperationsPage(t *testing.T) { followPage(t, "docs/operations/cluster.md") }
 
-func TestQuickStart(t *testing.T) {
+func TestRecoveryIsReported(t *testing.T) {
 	t.Parallel()
-	out := newPageShell(t).run(shellBlocks(t, "README.md"))
-	if _, err := exec.LookPath("curl"); err == nil {
-		wantMatches(t, out, `(?s)("outcome":"approve".*){3}"outcome":"decline","rule":"card_testing".*"device.cards_1h":3`,
-			`\{"result":500\}`)
-	}
+	out := newShell(t).run(`
+start() {
+  granary dev --data-dir data --shards 2 --supervise=false >$1.log 2>&1 &
+  until granary status >/dev/null 2>&1; do sleep 0.05; done
+}
+start first
+for event in Hidden Unhidden Hidden; do granary ask product/tea $event >/dev/null; done
+granary grain get product/tea | grep -c ^loaded || true
+kill -9 $! && wait $! || true
+start second
+granary grain get product/tea | grep ^loaded
+granary grain get product/tea --at-seq 2 -o json | tr -d ' \n'
+kill $! && wait
+start third
+granary grain get product/tea | grep ^loaded
+granary ask demand/tea Sold '{"units":1}' >/dev/null
+granary kind ls | cut -d' ' -f1 | grep -xE 'user|demand|lane'
+kill $! && wait
+grep recovered *.log`)
+	wantMatches(t, out, `^0\nloaded +no snapshot; replayed 3 events\n`, `"load":\{"snapshotSeq":0,"replayed":2\}`,
+		`loaded +snapshot at seq 3; replayed 0 events\ndemand\nuser\n`,
+		`user\nsecond.log:.*recovered from a crash" shards=2 replayed_journal_entries=[1-9]\d* took=\S+\n$`)
 }
 
 func TestAppsPage(t *testing.T) {

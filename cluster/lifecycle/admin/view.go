@@ -25,7 +25,7 @@ func (c *Cluster) View() *overview.View {
 		view.MetaReplicas = reportedReplicas(r)
 	}
 	for s := range t.Shards() {
-		view.Shards = append(view.Shards, c.shard(s))
+		view.Shards = append(view.Shards, c.shard(s, view.Nodes))
 	}
 	return view
 }
@@ -59,7 +59,7 @@ func (c *Cluster) nodes(t *placement.Table) (all []overview.Node) {
 	return all
 }
 
-func (c *Cluster) shard(desired *placement.Shard) overview.Shard {
+func (c *Cluster) shard(desired *placement.Shard, nodes []overview.Node) overview.Shard {
 	out := overview.Shard{ID: desired.ID, Version: desired.Version, WishedLeader: desired.Preferred}
 	out.First, out.Last = c.engine.Table().Range(out.ID)
 	out.Leader, out.Term, _ = c.dir.LeaderTerm(out.ID)
@@ -72,6 +72,10 @@ func (c *Cluster) shard(desired *placement.Shard) overview.Shard {
 		}
 	}
 	if out.Unreported = !fresh; out.Unreported {
+		// A learner never campaigns, so it would name a dead leader for ever.
+		if !slices.ContainsFunc(nodes, func(n overview.Node) bool { return n.ID == out.Leader && n.Status == overview.Up }) {
+			out.Leader = 0
+		}
 		for _, w := range desired.Replicas {
 			out.Replicas = append(out.Replicas, overview.Replica{Node: w.Node, ID: w.ID(), Role: role(w.Voter)})
 		}

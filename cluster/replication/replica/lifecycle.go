@@ -146,6 +146,11 @@ func (r *Replica) start(id uint64, index *persistence.Index, firstVoter uint64, 
 	c.LeaderTerm = r.set.leaderTerm
 	r.machine, r.index = actors.NewShard(c), index
 	applied, _ := index.Applied()
+	last, err := log.LastIndex()
+	if err != nil {
+		return err
+	}
+	r.update(func(s *Status) { s.Replayed = last - min(applied, last) })
 	r.fx.raft(multiraft.Open{Shard: r.Shard, Replica: id, Applied: applied, Log: log, Campaign: campaign})
 	return nil
 }

@@ -18,6 +18,8 @@ type Status struct {
 	// Paused is set during a leadership transfer, and Drained once nothing is uncommitted.
 	Paused, Drained bool
 	Evacuating      bool
+	// Replayed counts the log entries after the checkpoint from which the replica was opened.
+	Replayed uint64
 	Progress
 }
 

@@ -243,7 +243,9 @@ func appendReadAnswer(dst []byte, r *actors.Read) []byte {
 	case r.Failed != actors.Folded:
 	case r.Get != nil:
 		g := r.Get
-		m.Body = &remotev1.ReadAnswer_Get{Get: &remotev1.GetAnswer{State: g.State, Seq: g.Seq, Lineage: g.Position.Lineage, Index: g.Position.Index, Ordinal: g.Position.Ordinal, Time: g.Time}}
+		m.Body = &remotev1.ReadAnswer_Get{Get: &remotev1.GetAnswer{State: g.State, Seq: g.Seq, Time: g.Time,
+			Lineage: g.Position.Lineage, Index: g.Position.Index, Ordinal: g.Position.Ordinal,
+			SnapshotSeq: g.Load.Snapshot, Replayed: g.Load.Replayed}}
 	case r.History != nil:
 		m.Body = &remotev1.ReadAnswer_History{History: &remotev1.HistoryAnswer{Records: wireRecords(r.History.Records), Lineage: r.History.Lineage, More: r.History.More}}
 	case r.List != nil:
@@ -298,6 +300,7 @@ func decodeReadAnswer(r *actors.Read, data []byte) error {
 		g := m.GetGet()
 		r.Get.State, r.Get.Seq, r.Get.Time = g.GetState(), g.GetSeq(), g.GetTime()
 		r.Get.Position = position(g.GetLineage(), g.GetIndex(), g.GetOrdinal())
+		r.Get.Load = actors.Load{Snapshot: g.GetSnapshotSeq(), Replayed: g.GetReplayed()}
 	case r.History != nil && m.GetHistory() != nil:
 		r.History.Lineage, r.History.More = m.GetHistory().GetLineage(), m.GetHistory().GetMore()
 		r.History.Records, err = recordsOf(m.GetHistory().GetRecords())

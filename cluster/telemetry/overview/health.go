@@ -207,18 +207,18 @@ func (h *Health) sentence(v *View) {
 		h.Degraded = true
 		bad = append(bad, v.drains()...)
 		if len(v.Nodes) > 1 {
-			bad = append(bad, h.survival(len(v.Nodes)))
+			bad = append(bad, h.survival(v))
 		}
 		h.Sentence = "degraded: " + strings.Join(bad, "; ")
 		return
 	}
-	switch replicas := wanted(v.staying(), v.ReplicationFactor); {
+	switch {
 	case len(v.Nodes) == 1:
 		h.Sentence = fmt.Sprintf("healthy: 1 node, %s, no replication; fault tolerance: 0 nodes", shards(all))
 	default:
-		said := append(v.drains(), h.survival(len(v.Nodes)))
-		h.Sentence = fmt.Sprintf("healthy: %d nodes, %s with %s each%s; %s",
-			len(v.Nodes), shards(all), counted(replicas, "replica"), h.underWay(), strings.Join(said, "; "))
+		said := append(v.drains(), h.survival(v))
+		h.Sentence = fmt.Sprintf("healthy: %d nodes, %s with %s each%s; %s", len(v.Nodes), shards(all),
+			replicaRoles(v.staying(), v.ReplicationFactor), h.underWay(), strings.Join(said, "; "))
 	}
 }
 
@@ -241,10 +241,10 @@ func (v *View) drains() (all []string) {
 func counted(n int, noun string) string { return english.Plural(n, noun, "") }
 
 // survival says what the loss of a node would mean.
-func (h *Health) survival(nodes int) string {
+func (h *Health) survival(v *View) string {
 	text := "fault tolerance: " + counted(h.Survives, "node")
-	if nodes == 2 && h.Survives == 0 {
-		text += " (failover needs 3 nodes)"
+	if stopped := v.worstLoss(); stopped > 0 {
+		text += fmt.Sprintf(" (the loss of a node would stop up to %d of %s)", stopped, shards(len(v.Shards)))
 	}
 	return text
 }

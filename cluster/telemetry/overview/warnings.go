@@ -46,7 +46,8 @@ func (v *View) Warnings() (all []*granaryv1.Warning) {
 	if v.UpgradeHeld {
 		all = append(all, v.holdWarning())
 	}
-	return slices.Concat(all, v.quorumWarnings(), v.leaderWarnings(), v.idleWarnings(), v.problems())
+	return slices.Concat(all, v.quorumWarnings(), v.singleVoterWarnings(), v.leaderWarnings(), v.idleWarnings(),
+		v.problems())
 }
 
 func (v *View) holdWarning() *granaryv1.Warning {

@@ -127,7 +127,7 @@ func (v *View) crowdedZones(without uint64) (crowded []string) {
 
 // DrainWarnings returns the risks of running without a node.
 func (v *View) DrainWarnings(node uint64) []*granaryv1.Warning {
-	return slices.Concat(v.crowdingWarnings(node), v.preferenceWarnings(node))
+	return slices.Concat(v.shrinkWarnings(node), v.crowdingWarnings(node), v.preferenceWarnings(node))
 }
 
 func (v *View) crowdingWarnings(node uint64) []*granaryv1.Warning {

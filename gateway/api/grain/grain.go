@@ -87,7 +87,7 @@ func (s *Service) get(ctx context.Context, req *v1.GetRequest) (*v1.GetResponse,
 			if get.State, err = kind.AppendState(nil, kind.NewState()); err != nil {
 				return nil, err
 			}
-			return s.stateResponse(ctx, get, req.GetFormat())
+			return s.stateResponse(ctx, get, req)
 		}
 	case *v1.GetRequest_AtTime:
 		if get.AtTime, err = journalTime(at.AtTime); err != nil {
@@ -97,7 +97,7 @@ func (s *Service) get(ctx context.Context, req *v1.GetRequest) (*v1.GetResponse,
 	if err := s.Shards.Fetch(ctx, shard, &actors.Read{Stale: req.GetStale(), Get: get}); err != nil {
 		return nil, err
 	}
-	return s.stateResponse(ctx, get, req.GetFormat())
+	return s.stateResponse(ctx, get, req)
 }
 
 // journalTime is a time in the microseconds of journals, rounded down: a record at that microsecond is not after it. No
@@ -111,13 +111,17 @@ func journalTime(t *timestamppb.Timestamp) (int64, error) {
 	return max(t.AsTime().UnixMicro(), 1), nil
 }
 
-func (s *Service) stateResponse(ctx context.Context, get *actors.Get, format v1.StateFormat) (*v1.GetResponse, error) {
+func (s *Service) stateResponse(ctx context.Context, get *actors.Get, req *v1.GetRequest) (*v1.GetResponse, error) {
+	format := req.GetFormat()
 	out := &v1.GetResponse{
 		Grain: get.Kind.Name + "/" + get.Key, Seq: get.Seq, Position: answer.Position(get.Position),
 		LogicVersion: get.Kind.Version,
 	}
 	if get.Seq != 0 {
 		out.Time = render.Time(get.Time)
+	}
+	if req.GetIncludeLoad() && get.Load != (actors.Load{}) {
+		out.Load = &v1.StateLoad{SnapshotSeq: get.Load.Snapshot, Replayed: get.Load.Replayed}
 	}
 	if get.Kind.Name == app.EntityKind {
 		var err error

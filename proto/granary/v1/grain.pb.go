@@ -160,7 +160,9 @@ type GetRequest struct {
 	//	*GetRequest_AtTime
 	At isGetRequest_At `protobuf_oneof:"at"`
 	// Encoding of the state.
-	Format        StateFormat `protobuf:"varint,6,opt,name=format,proto3,enum=granary.v1.StateFormat" json:"format,omitempty"`
+	Format StateFormat `protobuf:"varint,6,opt,name=format,proto3,enum=granary.v1.StateFormat" json:"format,omitempty"`
+	// Also return how the state was loaded, which differs from one leader to the next.
+	IncludeLoad   bool `protobuf:"varint,7,opt,name=include_load,json=includeLoad,proto3" json:"include_load,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -248,6 +250,13 @@ func (x *GetRequest) GetFormat() StateFormat {
 	return StateFormat_STATE_FORMAT_UNSPECIFIED
 }
 
+func (x *GetRequest) GetIncludeLoad() bool {
+	if x != nil {
+		return x.IncludeLoad
+	}
+	return false
+}
+
 type isGetRequest_At interface {
 	isGetRequest_At()
 }
@@ -282,7 +291,9 @@ type GetResponse struct {
 	// The state as a typed message.
 	State *anypb.Any `protobuf:"bytes,6,opt,name=state,proto3" json:"state,omitempty"`
 	// The state in the canonical protobuf JSON mapping.
-	Json          *structpb.Struct `protobuf:"bytes,7,opt,name=json,proto3" json:"json,omitempty"`
+	Json *structpb.Struct `protobuf:"bytes,7,opt,name=json,proto3" json:"json,omitempty"`
+	// Set with include_load, unless the grain has been in memory since its first record.
+	Load          *StateLoad `protobuf:"bytes,8,opt,name=load,proto3" json:"load,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -366,6 +377,68 @@ func (x *GetResponse) GetJson() *structpb.Struct {
 	return nil
 }
 
+func (x *GetResponse) GetLoad() *StateLoad {
+	if x != nil {
+		return x.Load
+	}
+	return nil
+}
+
+// StateLoad says how a state was recovered from storage. Any later records were handled in memory.
+type StateLoad struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Seq of the snapshot that the replay started from; 0 for the empty state.
+	SnapshotSeq uint64 `protobuf:"varint,1,opt,name=snapshot_seq,json=snapshotSeq,proto3" json:"snapshot_seq,omitempty"`
+	// Number of records that were replayed after the snapshot.
+	Replayed      uint64 `protobuf:"varint,2,opt,name=replayed,proto3" json:"replayed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StateLoad) Reset() {
+	*x = StateLoad{}
+	mi := &file_granary_v1_grain_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StateLoad) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StateLoad) ProtoMessage() {}
+
+func (x *StateLoad) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_v1_grain_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StateLoad.ProtoReflect.Descriptor instead.
+func (*StateLoad) Descriptor() ([]byte, []int) {
+	return file_granary_v1_grain_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *StateLoad) GetSnapshotSeq() uint64 {
+	if x != nil {
+		return x.SnapshotSeq
+	}
+	return 0
+}
+
+func (x *StateLoad) GetReplayed() uint64 {
+	if x != nil {
+		return x.Replayed
+	}
+	return 0
+}
+
 // HistoryRequest names a grain and a page of its records.
 type HistoryRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -389,7 +462,7 @@ type HistoryRequest struct {
 
 func (x *HistoryRequest) Reset() {
 	*x = HistoryRequest{}
-	mi := &file_granary_v1_grain_proto_msgTypes[2]
+	mi := &file_granary_v1_grain_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -401,7 +474,7 @@ func (x *HistoryRequest) String() string {
 func (*HistoryRequest) ProtoMessage() {}
 
 func (x *HistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_grain_proto_msgTypes[2]
+	mi := &file_granary_v1_grain_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -414,7 +487,7 @@ func (x *HistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryRequest.ProtoReflect.Descriptor instead.
 func (*HistoryRequest) Descriptor() ([]byte, []int) {
-	return file_granary_v1_grain_proto_rawDescGZIP(), []int{2}
+	return file_granary_v1_grain_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *HistoryRequest) GetTenant() string {
@@ -479,7 +552,7 @@ type HistoryResponse struct {
 
 func (x *HistoryResponse) Reset() {
 	*x = HistoryResponse{}
-	mi := &file_granary_v1_grain_proto_msgTypes[3]
+	mi := &file_granary_v1_grain_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -491,7 +564,7 @@ func (x *HistoryResponse) String() string {
 func (*HistoryResponse) ProtoMessage() {}
 
 func (x *HistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_grain_proto_msgTypes[3]
+	mi := &file_granary_v1_grain_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -504,7 +577,7 @@ func (x *HistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryResponse.ProtoReflect.Descriptor instead.
 func (*HistoryResponse) Descriptor() ([]byte, []int) {
-	return file_granary_v1_grain_proto_rawDescGZIP(), []int{3}
+	return file_granary_v1_grain_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *HistoryResponse) GetRecords() []*HistoryRecord {
@@ -574,7 +647,7 @@ type HistoryRecord struct {
 
 func (x *HistoryRecord) Reset() {
 	*x = HistoryRecord{}
-	mi := &file_granary_v1_grain_proto_msgTypes[4]
+	mi := &file_granary_v1_grain_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -586,7 +659,7 @@ func (x *HistoryRecord) String() string {
 func (*HistoryRecord) ProtoMessage() {}
 
 func (x *HistoryRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_grain_proto_msgTypes[4]
+	mi := &file_granary_v1_grain_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -599,7 +672,7 @@ func (x *HistoryRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryRecord.ProtoReflect.Descriptor instead.
 func (*HistoryRecord) Descriptor() ([]byte, []int) {
-	return file_granary_v1_grain_proto_rawDescGZIP(), []int{4}
+	return file_granary_v1_grain_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *HistoryRecord) GetSeq() uint64 {
@@ -771,7 +844,7 @@ type HistoryReply struct {
 
 func (x *HistoryReply) Reset() {
 	*x = HistoryReply{}
-	mi := &file_granary_v1_grain_proto_msgTypes[5]
+	mi := &file_granary_v1_grain_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -783,7 +856,7 @@ func (x *HistoryReply) String() string {
 func (*HistoryReply) ProtoMessage() {}
 
 func (x *HistoryReply) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_grain_proto_msgTypes[5]
+	mi := &file_granary_v1_grain_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -796,7 +869,7 @@ func (x *HistoryReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryReply.ProtoReflect.Descriptor instead.
 func (*HistoryReply) Descriptor() ([]byte, []int) {
-	return file_granary_v1_grain_proto_rawDescGZIP(), []int{5}
+	return file_granary_v1_grain_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *HistoryReply) GetType() string {
@@ -840,7 +913,7 @@ type HistoryEffect struct {
 
 func (x *HistoryEffect) Reset() {
 	*x = HistoryEffect{}
-	mi := &file_granary_v1_grain_proto_msgTypes[6]
+	mi := &file_granary_v1_grain_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -852,7 +925,7 @@ func (x *HistoryEffect) String() string {
 func (*HistoryEffect) ProtoMessage() {}
 
 func (x *HistoryEffect) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_grain_proto_msgTypes[6]
+	mi := &file_granary_v1_grain_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -865,7 +938,7 @@ func (x *HistoryEffect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryEffect.ProtoReflect.Descriptor instead.
 func (*HistoryEffect) Descriptor() ([]byte, []int) {
-	return file_granary_v1_grain_proto_rawDescGZIP(), []int{6}
+	return file_granary_v1_grain_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *HistoryEffect) GetEffect() isHistoryEffect_Effect {
@@ -996,7 +1069,7 @@ type RemindEffect struct {
 
 func (x *RemindEffect) Reset() {
 	*x = RemindEffect{}
-	mi := &file_granary_v1_grain_proto_msgTypes[7]
+	mi := &file_granary_v1_grain_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1008,7 +1081,7 @@ func (x *RemindEffect) String() string {
 func (*RemindEffect) ProtoMessage() {}
 
 func (x *RemindEffect) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_grain_proto_msgTypes[7]
+	mi := &file_granary_v1_grain_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1021,7 +1094,7 @@ func (x *RemindEffect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemindEffect.ProtoReflect.Descriptor instead.
 func (*RemindEffect) Descriptor() ([]byte, []int) {
-	return file_granary_v1_grain_proto_rawDescGZIP(), []int{7}
+	return file_granary_v1_grain_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *RemindEffect) GetId() uint64 {
@@ -1077,7 +1150,7 @@ type CancelEffect struct {
 
 func (x *CancelEffect) Reset() {
 	*x = CancelEffect{}
-	mi := &file_granary_v1_grain_proto_msgTypes[8]
+	mi := &file_granary_v1_grain_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1089,7 +1162,7 @@ func (x *CancelEffect) String() string {
 func (*CancelEffect) ProtoMessage() {}
 
 func (x *CancelEffect) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_grain_proto_msgTypes[8]
+	mi := &file_granary_v1_grain_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1102,7 +1175,7 @@ func (x *CancelEffect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelEffect.ProtoReflect.Descriptor instead.
 func (*CancelEffect) Descriptor() ([]byte, []int) {
-	return file_granary_v1_grain_proto_rawDescGZIP(), []int{8}
+	return file_granary_v1_grain_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *CancelEffect) GetId() uint64 {
@@ -1129,7 +1202,7 @@ type PublishEffect struct {
 
 func (x *PublishEffect) Reset() {
 	*x = PublishEffect{}
-	mi := &file_granary_v1_grain_proto_msgTypes[9]
+	mi := &file_granary_v1_grain_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1141,7 +1214,7 @@ func (x *PublishEffect) String() string {
 func (*PublishEffect) ProtoMessage() {}
 
 func (x *PublishEffect) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_grain_proto_msgTypes[9]
+	mi := &file_granary_v1_grain_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1154,7 +1227,7 @@ func (x *PublishEffect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishEffect.ProtoReflect.Descriptor instead.
 func (*PublishEffect) Descriptor() ([]byte, []int) {
-	return file_granary_v1_grain_proto_rawDescGZIP(), []int{9}
+	return file_granary_v1_grain_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *PublishEffect) GetStream() string {
@@ -1194,7 +1267,7 @@ type DeferEffect struct {
 
 func (x *DeferEffect) Reset() {
 	*x = DeferEffect{}
-	mi := &file_granary_v1_grain_proto_msgTypes[10]
+	mi := &file_granary_v1_grain_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1206,7 +1279,7 @@ func (x *DeferEffect) String() string {
 func (*DeferEffect) ProtoMessage() {}
 
 func (x *DeferEffect) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_grain_proto_msgTypes[10]
+	mi := &file_granary_v1_grain_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1219,7 +1292,7 @@ func (x *DeferEffect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeferEffect.ProtoReflect.Descriptor instead.
 func (*DeferEffect) Descriptor() ([]byte, []int) {
-	return file_granary_v1_grain_proto_rawDescGZIP(), []int{10}
+	return file_granary_v1_grain_proto_rawDescGZIP(), []int{11}
 }
 
 // AnswerEffect completes the deferred reply to an earlier event of this or another grain.
@@ -1241,7 +1314,7 @@ type AnswerEffect struct {
 
 func (x *AnswerEffect) Reset() {
 	*x = AnswerEffect{}
-	mi := &file_granary_v1_grain_proto_msgTypes[11]
+	mi := &file_granary_v1_grain_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1253,7 +1326,7 @@ func (x *AnswerEffect) String() string {
 func (*AnswerEffect) ProtoMessage() {}
 
 func (x *AnswerEffect) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_grain_proto_msgTypes[11]
+	mi := &file_granary_v1_grain_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1266,7 +1339,7 @@ func (x *AnswerEffect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnswerEffect.ProtoReflect.Descriptor instead.
 func (*AnswerEffect) Descriptor() ([]byte, []int) {
-	return file_granary_v1_grain_proto_rawDescGZIP(), []int{11}
+	return file_granary_v1_grain_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *AnswerEffect) GetGrain() string {
@@ -1321,7 +1394,7 @@ type SendEffect struct {
 
 func (x *SendEffect) Reset() {
 	*x = SendEffect{}
-	mi := &file_granary_v1_grain_proto_msgTypes[12]
+	mi := &file_granary_v1_grain_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1333,7 +1406,7 @@ func (x *SendEffect) String() string {
 func (*SendEffect) ProtoMessage() {}
 
 func (x *SendEffect) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_grain_proto_msgTypes[12]
+	mi := &file_granary_v1_grain_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1346,7 +1419,7 @@ func (x *SendEffect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendEffect.ProtoReflect.Descriptor instead.
 func (*SendEffect) Descriptor() ([]byte, []int) {
-	return file_granary_v1_grain_proto_rawDescGZIP(), []int{12}
+	return file_granary_v1_grain_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *SendEffect) GetGrain() string {
@@ -1396,7 +1469,7 @@ type ListRequest struct {
 
 func (x *ListRequest) Reset() {
 	*x = ListRequest{}
-	mi := &file_granary_v1_grain_proto_msgTypes[13]
+	mi := &file_granary_v1_grain_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1408,7 +1481,7 @@ func (x *ListRequest) String() string {
 func (*ListRequest) ProtoMessage() {}
 
 func (x *ListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_grain_proto_msgTypes[13]
+	mi := &file_granary_v1_grain_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1421,7 +1494,7 @@ func (x *ListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRequest.ProtoReflect.Descriptor instead.
 func (*ListRequest) Descriptor() ([]byte, []int) {
-	return file_granary_v1_grain_proto_rawDescGZIP(), []int{13}
+	return file_granary_v1_grain_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ListRequest) GetTenant() string {
@@ -1472,7 +1545,7 @@ type ListResponse struct {
 
 func (x *ListResponse) Reset() {
 	*x = ListResponse{}
-	mi := &file_granary_v1_grain_proto_msgTypes[14]
+	mi := &file_granary_v1_grain_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1484,7 +1557,7 @@ func (x *ListResponse) String() string {
 func (*ListResponse) ProtoMessage() {}
 
 func (x *ListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_grain_proto_msgTypes[14]
+	mi := &file_granary_v1_grain_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1497,7 +1570,7 @@ func (x *ListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResponse.ProtoReflect.Descriptor instead.
 func (*ListResponse) Descriptor() ([]byte, []int) {
-	return file_granary_v1_grain_proto_rawDescGZIP(), []int{14}
+	return file_granary_v1_grain_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ListResponse) GetGrains() []*GrainSummary {
@@ -1529,7 +1602,7 @@ type GrainSummary struct {
 
 func (x *GrainSummary) Reset() {
 	*x = GrainSummary{}
-	mi := &file_granary_v1_grain_proto_msgTypes[15]
+	mi := &file_granary_v1_grain_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1541,7 +1614,7 @@ func (x *GrainSummary) String() string {
 func (*GrainSummary) ProtoMessage() {}
 
 func (x *GrainSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_grain_proto_msgTypes[15]
+	mi := &file_granary_v1_grain_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1554,7 +1627,7 @@ func (x *GrainSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrainSummary.ProtoReflect.Descriptor instead.
 func (*GrainSummary) Descriptor() ([]byte, []int) {
-	return file_granary_v1_grain_proto_rawDescGZIP(), []int{15}
+	return file_granary_v1_grain_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *GrainSummary) GetGrain() string {
@@ -1611,7 +1684,7 @@ type QueryRequest struct {
 
 func (x *QueryRequest) Reset() {
 	*x = QueryRequest{}
-	mi := &file_granary_v1_grain_proto_msgTypes[16]
+	mi := &file_granary_v1_grain_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1623,7 +1696,7 @@ func (x *QueryRequest) String() string {
 func (*QueryRequest) ProtoMessage() {}
 
 func (x *QueryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_grain_proto_msgTypes[16]
+	mi := &file_granary_v1_grain_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1636,7 +1709,7 @@ func (x *QueryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueryRequest.ProtoReflect.Descriptor instead.
 func (*QueryRequest) Descriptor() ([]byte, []int) {
-	return file_granary_v1_grain_proto_rawDescGZIP(), []int{16}
+	return file_granary_v1_grain_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *QueryRequest) GetTenant() string {
@@ -1781,7 +1854,7 @@ type QueryResponse struct {
 
 func (x *QueryResponse) Reset() {
 	*x = QueryResponse{}
-	mi := &file_granary_v1_grain_proto_msgTypes[17]
+	mi := &file_granary_v1_grain_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1793,7 +1866,7 @@ func (x *QueryResponse) String() string {
 func (*QueryResponse) ProtoMessage() {}
 
 func (x *QueryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_grain_proto_msgTypes[17]
+	mi := &file_granary_v1_grain_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1806,7 +1879,7 @@ func (x *QueryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueryResponse.ProtoReflect.Descriptor instead.
 func (*QueryResponse) Descriptor() ([]byte, []int) {
-	return file_granary_v1_grain_proto_rawDescGZIP(), []int{17}
+	return file_granary_v1_grain_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *QueryResponse) GetGrain() string {
@@ -1872,7 +1945,7 @@ type ListRemindersRequest struct {
 
 func (x *ListRemindersRequest) Reset() {
 	*x = ListRemindersRequest{}
-	mi := &file_granary_v1_grain_proto_msgTypes[18]
+	mi := &file_granary_v1_grain_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1884,7 +1957,7 @@ func (x *ListRemindersRequest) String() string {
 func (*ListRemindersRequest) ProtoMessage() {}
 
 func (x *ListRemindersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_grain_proto_msgTypes[18]
+	mi := &file_granary_v1_grain_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1897,7 +1970,7 @@ func (x *ListRemindersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRemindersRequest.ProtoReflect.Descriptor instead.
 func (*ListRemindersRequest) Descriptor() ([]byte, []int) {
-	return file_granary_v1_grain_proto_rawDescGZIP(), []int{18}
+	return file_granary_v1_grain_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ListRemindersRequest) GetTenant() string {
@@ -1955,7 +2028,7 @@ type ListRemindersResponse struct {
 
 func (x *ListRemindersResponse) Reset() {
 	*x = ListRemindersResponse{}
-	mi := &file_granary_v1_grain_proto_msgTypes[19]
+	mi := &file_granary_v1_grain_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1967,7 +2040,7 @@ func (x *ListRemindersResponse) String() string {
 func (*ListRemindersResponse) ProtoMessage() {}
 
 func (x *ListRemindersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_grain_proto_msgTypes[19]
+	mi := &file_granary_v1_grain_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1980,7 +2053,7 @@ func (x *ListRemindersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRemindersResponse.ProtoReflect.Descriptor instead.
 func (*ListRemindersResponse) Descriptor() ([]byte, []int) {
-	return file_granary_v1_grain_proto_rawDescGZIP(), []int{19}
+	return file_granary_v1_grain_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ListRemindersResponse) GetReminders() []*Reminder {
@@ -2018,7 +2091,7 @@ type Reminder struct {
 
 func (x *Reminder) Reset() {
 	*x = Reminder{}
-	mi := &file_granary_v1_grain_proto_msgTypes[20]
+	mi := &file_granary_v1_grain_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2030,7 +2103,7 @@ func (x *Reminder) String() string {
 func (*Reminder) ProtoMessage() {}
 
 func (x *Reminder) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_grain_proto_msgTypes[20]
+	mi := &file_granary_v1_grain_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2043,7 +2116,7 @@ func (x *Reminder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reminder.ProtoReflect.Descriptor instead.
 func (*Reminder) Descriptor() ([]byte, []int) {
-	return file_granary_v1_grain_proto_rawDescGZIP(), []int{20}
+	return file_granary_v1_grain_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Reminder) GetGrain() string {
@@ -2093,7 +2166,7 @@ var File_granary_v1_grain_proto protoreflect.FileDescriptor
 const file_granary_v1_grain_proto_rawDesc = "" +
 	"\n" +
 	"\x16granary/v1/grain.proto\x12\n" +
-	"granary.v1\x1a\x19google/protobuf/any.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd7\x01\n" +
+	"granary.v1\x1a\x19google/protobuf/any.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xfa\x01\n" +
 	"\n" +
 	"GetRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
@@ -2101,8 +2174,9 @@ const file_granary_v1_grain_proto_rawDesc = "" +
 	"\x05stale\x18\x03 \x01(\bR\x05stale\x12\x17\n" +
 	"\x06at_seq\x18\x04 \x01(\x04H\x00R\x05atSeq\x125\n" +
 	"\aat_time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampH\x00R\x06atTime\x12/\n" +
-	"\x06format\x18\x06 \x01(\x0e2\x17.granary.v1.StateFormatR\x06formatB\x04\n" +
-	"\x02at\"\xff\x01\n" +
+	"\x06format\x18\x06 \x01(\x0e2\x17.granary.v1.StateFormatR\x06format\x12!\n" +
+	"\finclude_load\x18\a \x01(\bR\vincludeLoadB\x04\n" +
+	"\x02at\"\xaa\x02\n" +
 	"\vGetResponse\x12\x14\n" +
 	"\x05grain\x18\x01 \x01(\tR\x05grain\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x1a\n" +
@@ -2110,7 +2184,11 @@ const file_granary_v1_grain_proto_rawDesc = "" +
 	"\x04time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12#\n" +
 	"\rlogic_version\x18\x05 \x01(\rR\flogicVersion\x12*\n" +
 	"\x05state\x18\x06 \x01(\v2\x14.google.protobuf.AnyR\x05state\x12+\n" +
-	"\x04json\x18\a \x01(\v2\x17.google.protobuf.StructR\x04json\"\xe9\x01\n" +
+	"\x04json\x18\a \x01(\v2\x17.google.protobuf.StructR\x04json\x12)\n" +
+	"\x04load\x18\b \x01(\v2\x15.granary.v1.StateLoadR\x04load\"J\n" +
+	"\tStateLoad\x12!\n" +
+	"\fsnapshot_seq\x18\x01 \x01(\x04R\vsnapshotSeq\x12\x1a\n" +
+	"\breplayed\x18\x02 \x01(\x04R\breplayed\"\xe9\x01\n" +
 	"\x0eHistoryRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
 	"\x05grain\x18\x02 \x01(\tR\x05grain\x12\x1b\n" +
@@ -2272,92 +2350,94 @@ func file_granary_v1_grain_proto_rawDescGZIP() []byte {
 }
 
 var file_granary_v1_grain_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_granary_v1_grain_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
+var file_granary_v1_grain_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
 var file_granary_v1_grain_proto_goTypes = []any{
 	(StateFormat)(0),              // 0: granary.v1.StateFormat
 	(RecordOutcome)(0),            // 1: granary.v1.RecordOutcome
 	(*GetRequest)(nil),            // 2: granary.v1.GetRequest
 	(*GetResponse)(nil),           // 3: granary.v1.GetResponse
-	(*HistoryRequest)(nil),        // 4: granary.v1.HistoryRequest
-	(*HistoryResponse)(nil),       // 5: granary.v1.HistoryResponse
-	(*HistoryRecord)(nil),         // 6: granary.v1.HistoryRecord
-	(*HistoryReply)(nil),          // 7: granary.v1.HistoryReply
-	(*HistoryEffect)(nil),         // 8: granary.v1.HistoryEffect
-	(*RemindEffect)(nil),          // 9: granary.v1.RemindEffect
-	(*CancelEffect)(nil),          // 10: granary.v1.CancelEffect
-	(*PublishEffect)(nil),         // 11: granary.v1.PublishEffect
-	(*DeferEffect)(nil),           // 12: granary.v1.DeferEffect
-	(*AnswerEffect)(nil),          // 13: granary.v1.AnswerEffect
-	(*SendEffect)(nil),            // 14: granary.v1.SendEffect
-	(*ListRequest)(nil),           // 15: granary.v1.ListRequest
-	(*ListResponse)(nil),          // 16: granary.v1.ListResponse
-	(*GrainSummary)(nil),          // 17: granary.v1.GrainSummary
-	(*QueryRequest)(nil),          // 18: granary.v1.QueryRequest
-	(*QueryResponse)(nil),         // 19: granary.v1.QueryResponse
-	(*ListRemindersRequest)(nil),  // 20: granary.v1.ListRemindersRequest
-	(*ListRemindersResponse)(nil), // 21: granary.v1.ListRemindersResponse
-	(*Reminder)(nil),              // 22: granary.v1.Reminder
-	nil,                           // 23: granary.v1.HistoryRecord.HeadersEntry
-	(*timestamppb.Timestamp)(nil), // 24: google.protobuf.Timestamp
-	(*anypb.Any)(nil),             // 25: google.protobuf.Any
-	(*structpb.Struct)(nil),       // 26: google.protobuf.Struct
-	(*durationpb.Duration)(nil),   // 27: google.protobuf.Duration
+	(*StateLoad)(nil),             // 4: granary.v1.StateLoad
+	(*HistoryRequest)(nil),        // 5: granary.v1.HistoryRequest
+	(*HistoryResponse)(nil),       // 6: granary.v1.HistoryResponse
+	(*HistoryRecord)(nil),         // 7: granary.v1.HistoryRecord
+	(*HistoryReply)(nil),          // 8: granary.v1.HistoryReply
+	(*HistoryEffect)(nil),         // 9: granary.v1.HistoryEffect
+	(*RemindEffect)(nil),          // 10: granary.v1.RemindEffect
+	(*CancelEffect)(nil),          // 11: granary.v1.CancelEffect
+	(*PublishEffect)(nil),         // 12: granary.v1.PublishEffect
+	(*DeferEffect)(nil),           // 13: granary.v1.DeferEffect
+	(*AnswerEffect)(nil),          // 14: granary.v1.AnswerEffect
+	(*SendEffect)(nil),            // 15: granary.v1.SendEffect
+	(*ListRequest)(nil),           // 16: granary.v1.ListRequest
+	(*ListResponse)(nil),          // 17: granary.v1.ListResponse
+	(*GrainSummary)(nil),          // 18: granary.v1.GrainSummary
+	(*QueryRequest)(nil),          // 19: granary.v1.QueryRequest
+	(*QueryResponse)(nil),         // 20: granary.v1.QueryResponse
+	(*ListRemindersRequest)(nil),  // 21: granary.v1.ListRemindersRequest
+	(*ListRemindersResponse)(nil), // 22: granary.v1.ListRemindersResponse
+	(*Reminder)(nil),              // 23: granary.v1.Reminder
+	nil,                           // 24: granary.v1.HistoryRecord.HeadersEntry
+	(*timestamppb.Timestamp)(nil), // 25: google.protobuf.Timestamp
+	(*anypb.Any)(nil),             // 26: google.protobuf.Any
+	(*structpb.Struct)(nil),       // 27: google.protobuf.Struct
+	(*durationpb.Duration)(nil),   // 28: google.protobuf.Duration
 }
 var file_granary_v1_grain_proto_depIdxs = []int32{
-	24, // 0: granary.v1.GetRequest.at_time:type_name -> google.protobuf.Timestamp
+	25, // 0: granary.v1.GetRequest.at_time:type_name -> google.protobuf.Timestamp
 	0,  // 1: granary.v1.GetRequest.format:type_name -> granary.v1.StateFormat
-	24, // 2: granary.v1.GetResponse.time:type_name -> google.protobuf.Timestamp
-	25, // 3: granary.v1.GetResponse.state:type_name -> google.protobuf.Any
-	26, // 4: granary.v1.GetResponse.json:type_name -> google.protobuf.Struct
-	0,  // 5: granary.v1.HistoryRequest.format:type_name -> granary.v1.StateFormat
-	6,  // 6: granary.v1.HistoryResponse.records:type_name -> granary.v1.HistoryRecord
-	24, // 7: granary.v1.HistoryRecord.time:type_name -> google.protobuf.Timestamp
-	24, // 8: granary.v1.HistoryRecord.event_time:type_name -> google.protobuf.Timestamp
-	23, // 9: granary.v1.HistoryRecord.headers:type_name -> granary.v1.HistoryRecord.HeadersEntry
-	1,  // 10: granary.v1.HistoryRecord.outcome:type_name -> granary.v1.RecordOutcome
-	8,  // 11: granary.v1.HistoryRecord.effects:type_name -> granary.v1.HistoryEffect
-	26, // 12: granary.v1.HistoryRecord.payload:type_name -> google.protobuf.Struct
-	7,  // 13: granary.v1.HistoryRecord.reply:type_name -> granary.v1.HistoryReply
-	7,  // 14: granary.v1.HistoryRecord.value:type_name -> granary.v1.HistoryReply
-	26, // 15: granary.v1.HistoryReply.payload:type_name -> google.protobuf.Struct
-	14, // 16: granary.v1.HistoryEffect.send:type_name -> granary.v1.SendEffect
-	9,  // 17: granary.v1.HistoryEffect.remind:type_name -> granary.v1.RemindEffect
-	10, // 18: granary.v1.HistoryEffect.cancel:type_name -> granary.v1.CancelEffect
-	11, // 19: granary.v1.HistoryEffect.publish:type_name -> granary.v1.PublishEffect
-	12, // 20: granary.v1.HistoryEffect.defer:type_name -> granary.v1.DeferEffect
-	13, // 21: granary.v1.HistoryEffect.answer:type_name -> granary.v1.AnswerEffect
-	24, // 22: granary.v1.RemindEffect.due:type_name -> google.protobuf.Timestamp
-	27, // 23: granary.v1.RemindEffect.every:type_name -> google.protobuf.Duration
-	26, // 24: granary.v1.RemindEffect.payload:type_name -> google.protobuf.Struct
-	26, // 25: granary.v1.PublishEffect.payload:type_name -> google.protobuf.Struct
-	26, // 26: granary.v1.AnswerEffect.payload:type_name -> google.protobuf.Struct
-	26, // 27: granary.v1.SendEffect.payload:type_name -> google.protobuf.Struct
-	17, // 28: granary.v1.ListResponse.grains:type_name -> granary.v1.GrainSummary
-	24, // 29: granary.v1.GrainSummary.time:type_name -> google.protobuf.Timestamp
-	26, // 30: granary.v1.QueryRequest.json:type_name -> google.protobuf.Struct
-	24, // 31: granary.v1.QueryRequest.at_time:type_name -> google.protobuf.Timestamp
-	0,  // 32: granary.v1.QueryRequest.format:type_name -> granary.v1.StateFormat
-	25, // 33: granary.v1.QueryResponse.reply:type_name -> google.protobuf.Any
-	26, // 34: granary.v1.QueryResponse.json:type_name -> google.protobuf.Struct
-	22, // 35: granary.v1.ListRemindersResponse.reminders:type_name -> granary.v1.Reminder
-	24, // 36: granary.v1.Reminder.due:type_name -> google.protobuf.Timestamp
-	27, // 37: granary.v1.Reminder.every:type_name -> google.protobuf.Duration
-	26, // 38: granary.v1.Reminder.payload:type_name -> google.protobuf.Struct
-	2,  // 39: granary.v1.GrainService.Get:input_type -> granary.v1.GetRequest
-	4,  // 40: granary.v1.GrainService.History:input_type -> granary.v1.HistoryRequest
-	15, // 41: granary.v1.GrainService.List:input_type -> granary.v1.ListRequest
-	18, // 42: granary.v1.GrainService.Query:input_type -> granary.v1.QueryRequest
-	20, // 43: granary.v1.GrainService.ListReminders:input_type -> granary.v1.ListRemindersRequest
-	3,  // 44: granary.v1.GrainService.Get:output_type -> granary.v1.GetResponse
-	5,  // 45: granary.v1.GrainService.History:output_type -> granary.v1.HistoryResponse
-	16, // 46: granary.v1.GrainService.List:output_type -> granary.v1.ListResponse
-	19, // 47: granary.v1.GrainService.Query:output_type -> granary.v1.QueryResponse
-	21, // 48: granary.v1.GrainService.ListReminders:output_type -> granary.v1.ListRemindersResponse
-	44, // [44:49] is the sub-list for method output_type
-	39, // [39:44] is the sub-list for method input_type
-	39, // [39:39] is the sub-list for extension type_name
-	39, // [39:39] is the sub-list for extension extendee
-	0,  // [0:39] is the sub-list for field type_name
+	25, // 2: granary.v1.GetResponse.time:type_name -> google.protobuf.Timestamp
+	26, // 3: granary.v1.GetResponse.state:type_name -> google.protobuf.Any
+	27, // 4: granary.v1.GetResponse.json:type_name -> google.protobuf.Struct
+	4,  // 5: granary.v1.GetResponse.load:type_name -> granary.v1.StateLoad
+	0,  // 6: granary.v1.HistoryRequest.format:type_name -> granary.v1.StateFormat
+	7,  // 7: granary.v1.HistoryResponse.records:type_name -> granary.v1.HistoryRecord
+	25, // 8: granary.v1.HistoryRecord.time:type_name -> google.protobuf.Timestamp
+	25, // 9: granary.v1.HistoryRecord.event_time:type_name -> google.protobuf.Timestamp
+	24, // 10: granary.v1.HistoryRecord.headers:type_name -> granary.v1.HistoryRecord.HeadersEntry
+	1,  // 11: granary.v1.HistoryRecord.outcome:type_name -> granary.v1.RecordOutcome
+	9,  // 12: granary.v1.HistoryRecord.effects:type_name -> granary.v1.HistoryEffect
+	27, // 13: granary.v1.HistoryRecord.payload:type_name -> google.protobuf.Struct
+	8,  // 14: granary.v1.HistoryRecord.reply:type_name -> granary.v1.HistoryReply
+	8,  // 15: granary.v1.HistoryRecord.value:type_name -> granary.v1.HistoryReply
+	27, // 16: granary.v1.HistoryReply.payload:type_name -> google.protobuf.Struct
+	15, // 17: granary.v1.HistoryEffect.send:type_name -> granary.v1.SendEffect
+	10, // 18: granary.v1.HistoryEffect.remind:type_name -> granary.v1.RemindEffect
+	11, // 19: granary.v1.HistoryEffect.cancel:type_name -> granary.v1.CancelEffect
+	12, // 20: granary.v1.HistoryEffect.publish:type_name -> granary.v1.PublishEffect
+	13, // 21: granary.v1.HistoryEffect.defer:type_name -> granary.v1.DeferEffect
+	14, // 22: granary.v1.HistoryEffect.answer:type_name -> granary.v1.AnswerEffect
+	25, // 23: granary.v1.RemindEffect.due:type_name -> google.protobuf.Timestamp
+	28, // 24: granary.v1.RemindEffect.every:type_name -> google.protobuf.Duration
+	27, // 25: granary.v1.RemindEffect.payload:type_name -> google.protobuf.Struct
+	27, // 26: granary.v1.PublishEffect.payload:type_name -> google.protobuf.Struct
+	27, // 27: granary.v1.AnswerEffect.payload:type_name -> google.protobuf.Struct
+	27, // 28: granary.v1.SendEffect.payload:type_name -> google.protobuf.Struct
+	18, // 29: granary.v1.ListResponse.grains:type_name -> granary.v1.GrainSummary
+	25, // 30: granary.v1.GrainSummary.time:type_name -> google.protobuf.Timestamp
+	27, // 31: granary.v1.QueryRequest.json:type_name -> google.protobuf.Struct
+	25, // 32: granary.v1.QueryRequest.at_time:type_name -> google.protobuf.Timestamp
+	0,  // 33: granary.v1.QueryRequest.format:type_name -> granary.v1.StateFormat
+	26, // 34: granary.v1.QueryResponse.reply:type_name -> google.protobuf.Any
+	27, // 35: granary.v1.QueryResponse.json:type_name -> google.protobuf.Struct
+	23, // 36: granary.v1.ListRemindersResponse.reminders:type_name -> granary.v1.Reminder
+	25, // 37: granary.v1.Reminder.due:type_name -> google.protobuf.Timestamp
+	28, // 38: granary.v1.Reminder.every:type_name -> google.protobuf.Duration
+	27, // 39: granary.v1.Reminder.payload:type_name -> google.protobuf.Struct
+	2,  // 40: granary.v1.GrainService.Get:input_type -> granary.v1.GetRequest
+	5,  // 41: granary.v1.GrainService.History:input_type -> granary.v1.HistoryRequest
+	16, // 42: granary.v1.GrainService.List:input_type -> granary.v1.ListRequest
+	19, // 43: granary.v1.GrainService.Query:input_type -> granary.v1.QueryRequest
+	21, // 44: granary.v1.GrainService.ListReminders:input_type -> granary.v1.ListRemindersRequest
+	3,  // 45: granary.v1.GrainService.Get:output_type -> granary.v1.GetResponse
+	6,  // 46: granary.v1.GrainService.History:output_type -> granary.v1.HistoryResponse
+	17, // 47: granary.v1.GrainService.List:output_type -> granary.v1.ListResponse
+	20, // 48: granary.v1.GrainService.Query:output_type -> granary.v1.QueryResponse
+	22, // 49: granary.v1.GrainService.ListReminders:output_type -> granary.v1.ListRemindersResponse
+	45, // [45:50] is the sub-list for method output_type
+	40, // [40:45] is the sub-list for method input_type
+	40, // [40:40] is the sub-list for extension type_name
+	40, // [40:40] is the sub-list for extension extendee
+	0,  // [0:40] is the sub-list for field type_name
 }
 
 func init() { file_granary_v1_grain_proto_init() }
@@ -2369,7 +2449,7 @@ func file_granary_v1_grain_proto_init() {
 		(*GetRequest_AtSeq)(nil),
 		(*GetRequest_AtTime)(nil),
 	}
-	file_granary_v1_grain_proto_msgTypes[6].OneofWrappers = []any{
+	file_granary_v1_grain_proto_msgTypes[7].OneofWrappers = []any{
 		(*HistoryEffect_Send)(nil),
 		(*HistoryEffect_Remind)(nil),
 		(*HistoryEffect_Cancel)(nil),
@@ -2377,7 +2457,7 @@ func file_granary_v1_grain_proto_init() {
 		(*HistoryEffect_Defer)(nil),
 		(*HistoryEffect_Answer)(nil),
 	}
-	file_granary_v1_grain_proto_msgTypes[16].OneofWrappers = []any{
+	file_granary_v1_grain_proto_msgTypes[17].OneofWrappers = []any{
 		(*QueryRequest_Protobuf)(nil),
 		(*QueryRequest_Json)(nil),
 		(*QueryRequest_AtSeq)(nil),
@@ -2389,7 +2469,7 @@ func file_granary_v1_grain_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_v1_grain_proto_rawDesc), len(file_granary_v1_grain_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   22,
+			NumMessages:   23,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

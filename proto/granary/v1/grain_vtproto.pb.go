@@ -60,6 +60,12 @@ func (m *GetRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		}
 		i -= size
 	}
+	if m.IncludeLoad {
+		i--
+		dAtA[i] = 1
+		i--
+		dAtA[i] = 0x38
+	}
 	if m.Format != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Format))
 		i--
@@ -139,6 +145,16 @@ func (m *GetResponse) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Load != nil {
+		size, err := m.Load.MarshalToSizedBufferVT(dAtA[:i])
+		if err != nil {
+			return 0, err
+		}
+		i -= size
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(size))
+		i--
+		dAtA[i] = 0x42
+	}
 	if m.Json != nil {
 		size, err := (*structpb.Struct)(m.Json).MarshalToSizedBufferVT(dAtA[:i])
 		if err != nil {
@@ -192,6 +208,44 @@ func (m *GetResponse) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.Grain)))
 		i--
 		dAtA[i] = 0xa
+	}
+	return len(dAtA) - i, nil
+}
+
+func (m *StateLoad) MarshalVT() (dAtA []byte, err error) {
+	if m == nil {
+		return nil, nil
+	}
+	size := m.SizeVT()
+	dAtA = make([]byte, size)
+	n, err := m.MarshalToSizedBufferVT(dAtA[:size])
+	if err != nil {
+		return nil, err
+	}
+	return dAtA[:n], nil
+}
+
+func (m *StateLoad) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
+	if m == nil {
+		return 0, nil
+	}
+	i := len(dAtA)
+	_ = i
+	var l int
+	_ = l
+	if m.unknownFields != nil {
+		i -= len(m.unknownFields)
+		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.Replayed != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Replayed))
+		i--
+		dAtA[i] = 0x10
+	}
+	if m.SnapshotSeq != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.SnapshotSeq))
+		i--
+		dAtA[i] = 0x8
 	}
 	return len(dAtA) - i, nil
 }
@@ -1629,6 +1683,9 @@ func (m *GetRequest) SizeVT() (n int) {
 	if m.Format != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.Format))
 	}
+	if m.IncludeLoad {
+		n += 2
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -1687,6 +1744,26 @@ func (m *GetResponse) SizeVT() (n int) {
 	if m.Json != nil {
 		l = (*structpb.Struct)(m.Json).SizeVT()
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if m.Load != nil {
+		l = m.Load.SizeVT()
+		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	n += len(m.unknownFields)
+	return n
+}
+
+func (m *StateLoad) SizeVT() (n int) {
+	if m == nil {
+		return 0
+	}
+	var l int
+	_ = l
+	if m.SnapshotSeq != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.SnapshotSeq))
+	}
+	if m.Replayed != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.Replayed))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -2425,6 +2502,14 @@ func (m *GetRequest) UnmarshalVT(dAtA []byte) (err error) {
 			if m.Format, iNdEx, err = decode.Int[StateFormat](dAtA, iNdEx, wireType, "Format"); err != nil {
 				return err
 			}
+		case 7:
+			var v int
+			var varint uint64
+			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "IncludeLoad"); err != nil {
+				return err
+			}
+			v = int(varint)
+			m.IncludeLoad = bool(v != 0)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -2500,6 +2585,49 @@ func (m *GetResponse) UnmarshalVT(dAtA []byte) (err error) {
 				return err
 			}
 			iNdEx = postIndex
+		case 8:
+			var postIndex int
+			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Load"); err != nil {
+				return err
+			}
+			if m.Load == nil {
+				m.Load = &StateLoad{}
+			}
+			if err := m.Load.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
+		default:
+			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
+				return err
+			}
+		}
+	}
+
+	if iNdEx > l {
+		return io.ErrUnexpectedEOF
+	}
+	return nil
+}
+func (m *StateLoad) UnmarshalVT(dAtA []byte) (err error) {
+	l := len(dAtA)
+	iNdEx := 0
+	for iNdEx < l {
+		preIndex := iNdEx
+		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "StateLoad")
+		if err != nil {
+			return err
+		}
+		iNdEx = next
+		switch fieldNum {
+		case 1:
+			if m.SnapshotSeq, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "SnapshotSeq"); err != nil {
+				return err
+			}
+		case 2:
+			if m.Replayed, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Replayed"); err != nil {
+				return err
+			}
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -3746,6 +3874,8 @@ func (m *Reminder) UnmarshalVT(dAtA []byte) (err error) {
 func (m *GetRequest) UnmarshalVTUnsafe(data []byte) error { return m.UnmarshalVT(data) }
 
 func (m *GetResponse) UnmarshalVTUnsafe(data []byte) error { return m.UnmarshalVT(data) }
+
+func (m *StateLoad) UnmarshalVTUnsafe(data []byte) error { return m.UnmarshalVT(data) }
 
 func (m *HistoryRequest) UnmarshalVTUnsafe(data []byte) error { return m.UnmarshalVT(data) }
 

@@ -2816,7 +2816,11 @@ type GetAnswer struct {
 	// ordinal of the record in it.
 	Ordinal uint32 `protobuf:"varint,5,opt,name=ordinal,proto3" json:"ordinal,omitempty"`
 	// time of the last record, in Unix microseconds.
-	Time          int64 `protobuf:"varint,6,opt,name=time,proto3" json:"time,omitempty"`
+	Time int64 `protobuf:"varint,6,opt,name=time,proto3" json:"time,omitempty"`
+	// snapshot_seq is that of the snapshot from which the state was loaded.
+	SnapshotSeq uint64 `protobuf:"varint,7,opt,name=snapshot_seq,json=snapshotSeq,proto3" json:"snapshot_seq,omitempty"`
+	// replayed counts the records that were replayed after it.
+	Replayed      uint64 `protobuf:"varint,8,opt,name=replayed,proto3" json:"replayed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2889,6 +2893,20 @@ func (x *GetAnswer) GetOrdinal() uint32 {
 func (x *GetAnswer) GetTime() int64 {
 	if x != nil {
 		return x.Time
+	}
+	return 0
+}
+
+func (x *GetAnswer) GetSnapshotSeq() uint64 {
+	if x != nil {
+		return x.SnapshotSeq
+	}
+	return 0
+}
+
+func (x *GetAnswer) GetReplayed() uint64 {
+	if x != nil {
+		return x.Replayed
 	}
 	return 0
 }
@@ -4512,14 +4530,16 @@ const file_granary_remote_v1_request_proto_rawDesc = "" +
 	"oldest_seq\x18\r \x01(\x04R\toldestSeq\x12'\n" +
 	"\x0fexpired_through\x18\x0e \x01(\x04R\x0eexpiredThrough\x12)\n" +
 	"\x10erased_tombstone\x18\x0f \x01(\x04R\x0ferasedTombstoneB\x06\n" +
-	"\x04bodyJ\x04\b\v\x10\f\"\x91\x01\n" +
+	"\x04bodyJ\x04\b\v\x10\f\"\xd0\x01\n" +
 	"\tGetAnswer\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\fR\x05state\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x18\n" +
 	"\alineage\x18\x03 \x01(\x04R\alineage\x12\x14\n" +
 	"\x05index\x18\x04 \x01(\x04R\x05index\x12\x18\n" +
 	"\aordinal\x18\x05 \x01(\rR\aordinal\x12\x12\n" +
-	"\x04time\x18\x06 \x01(\x03R\x04time\"s\n" +
+	"\x04time\x18\x06 \x01(\x03R\x04time\x12!\n" +
+	"\fsnapshot_seq\x18\a \x01(\x04R\vsnapshotSeq\x12\x1a\n" +
+	"\breplayed\x18\b \x01(\x04R\breplayed\"s\n" +
 	"\rHistoryAnswer\x124\n" +
 	"\arecords\x18\x01 \x01(\v2\x1a.granary.remote.v1.RecordsR\arecords\x12\x18\n" +
 	"\alineage\x18\x02 \x01(\x04R\alineage\x12\x12\n" +

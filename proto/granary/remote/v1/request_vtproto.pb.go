@@ -2210,6 +2210,16 @@ func (m *GetAnswer) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Replayed != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Replayed))
+		i--
+		dAtA[i] = 0x40
+	}
+	if m.SnapshotSeq != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.SnapshotSeq))
+		i--
+		dAtA[i] = 0x38
+	}
 	if m.Time != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Time))
 		i--
@@ -4505,6 +4515,12 @@ func (m *GetAnswer) SizeVT() (n int) {
 	}
 	if m.Time != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.Time))
+	}
+	if m.SnapshotSeq != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.SnapshotSeq))
+	}
+	if m.Replayed != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.Replayed))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -6873,6 +6889,14 @@ func (m *GetAnswer) UnmarshalVT(dAtA []byte) (err error) {
 			}
 		case 6:
 			if m.Time, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Time"); err != nil {
+				return err
+			}
+		case 7:
+			if m.SnapshotSeq, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "SnapshotSeq"); err != nil {
+				return err
+			}
+		case 8:
+			if m.Replayed, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Replayed"); err != nil {
 				return err
 			}
 		default:
@@ -9749,6 +9773,14 @@ func (m *GetAnswer) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 		case 6:
 			if m.Time, iNdEx, err = decode.Int[int64](dAtA, iNdEx, wireType, "Time"); err != nil {
+				return err
+			}
+		case 7:
+			if m.SnapshotSeq, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "SnapshotSeq"); err != nil {
+				return err
+			}
+		case 8:
+			if m.Replayed, iNdEx, err = decode.Int[uint64](dAtA, iNdEx, wireType, "Replayed"); err != nil {
 				return err
 			}
 		default:
