@@ -111,14 +111,14 @@ test-clients: check-clients test/e2e/testdata/senders/node_modules build/e2e.tes
 	cd client/typescript && npm run --silent test
 	$(e2e) '^Test(Clients|ClientsPage|TimersPage|WorkflowsPage|Tutorial|CheckoutPage|DecisionsPage|Senders)$$'
 
-test-readme test-deploy: export PATH := $(CURDIR)/build/deploy-tools/bin:$(PATH)
+test-deploy: export PATH := $(CURDIR)/build/deploy-tools/bin:$(PATH)
 
 .PHONY: test-readme
-test-readme: build/e2e.test ## Scale a cluster with the README's app, as docs/guides/scaling.md does (needs Linux and grpcurl)
-	$(e2e) '^TestReadmeCluster$$'
+test-readme: build/e2e.test ## Follow the README (needs curl)
+	$(e2e) '^TestReadme$$'
 
 .PHONY: test-deploy
-test-deploy: build/e2e.test ## Test the Helm chart, the alert rules, and the pages on nginx and grpcurl (needs Linux: see scripts/deploy-tools.sh)
+test-deploy: build/e2e.test ## Test the Helm chart, the alert rules, and the pages on scaling, nginx and grpcurl (needs Linux: see scripts/deploy-tools.sh)
 	$(e2e) '^TestDeploy' -test.timeout=20m
 
 .PHONY: test-s3

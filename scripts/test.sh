@@ -17,7 +17,7 @@ race_packages=(./node ./gateway ./client ./cluster/network/membership ./cluster/
 	./cluster/history/columns ./cluster/history/group ./cli/replay ./gateway/api/app)
 # These test data volume or follow the manual, which the race detector makes very slow. Other suites run them.
 no_race='TestLargeEntries|TestLargeStateThroughEveryNode|TestPendingRemindersAreOnDisk|TestRatings|TestApplications'
-no_race+='|TestQuarantine|TestQuickStart|Test.*Page'
+no_race+='|TestQuarantine|Test.*Page'
 
 # Granary's own code gets every check. Dependencies skip the pointer checks, and the inner loops of SQLite and of
 # compression are not instrumented. swiss needs the checks: without them its go:nocheckptr function is inlined into

@@ -151,12 +151,11 @@ func newRoot(a *cli.App, env Environment) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "granary",
 		Short: "Real-time features and decisions in one binary",
-		Long: `Granary decides whether to trust a payment, a sign-up or a login, from what that card, account or device
-did before. An app is one YAML file with your events, features, rules and models. Each card or device is a grain: a
-virtual actor whose events are journaled and replicated with Raft.
+		Long: `Granary is a cluster of virtual actors. Each user, product or account is a grain: an actor whose events are
+journaled and replicated with Raft, and which recovers by replaying them.
 
-Start with an app. The built-in kinds of grain are ready-made alternatives with fixed events, for card fraud,
-recommendations and other jobs; see docs/reference/built-in-kinds.md.`,
+The ready-made user, product and account give recommendations and fraud decisions. For your own logic, write an app:
+one YAML file with events, features, rules, models and scripts. See docs/guides/choosing.md.`,
 		Example: `  # Try the demo, a local cluster with sample traffic:
   granary demo
   # Or run a node of your own:

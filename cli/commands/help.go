@@ -15,7 +15,8 @@ import (
 // conventions is a section of the root's help.
 const conventions = `  Results go to standard output and errors to standard error.
   JSON output (-o json) is stable: fields are only ever added.
-  ls and list are interchangeable, and so are rm, delete and remove.`
+  ls and list are the same command, and so are rm, delete and remove, except
+  under app: "app list" edits a named list, and "app delete" deletes one key.`
 
 // exits is the last section of every help text.
 const exits = `  0  success

@@ -208,7 +208,7 @@ func (in *Flags) AddFileFlags(cmd *cobra.Command) {
 	f.StringSliceVar(&in.Columns, "columns", nil, "column `names` of a file without a header")
 	f.StringSliceVar(&in.Null, "null", nil, "`words` that mark a missing value (default: NULL, NaN and similar)")
 	f.Func("delimiter", "cell `separator`, tab or spaces (default: detected)", in.setDelimiter)
-	cli.ChoiceFlag(cmd, &in.Escape, "escape", "`character` before a quote in a quoted cell", "quote", "backslash")
+	cli.ChoiceFlag(cmd, &in.Escape, "escape", "`mark` before a quote in a quoted cell", "quote", "backslash")
 	f.StringVar(&in.Encoding, "encoding", "", "character `set`, such as windows-1252 (default UTF-8)")
 	cli.ChoiceFlag(cmd, &in.Decimal, "decimal", "decimal `mark`", "point", "comma")
 	cli.ChoiceFlag(cmd, &in.DateOrder, "date-order", "`order` of dates such as 03/04/2024", "dmy", "mdy", "ymd")

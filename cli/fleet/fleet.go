@@ -10,6 +10,7 @@
 package fleet
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -35,6 +36,8 @@ type Options struct {
 	Dir string
 	// Nodes is how many, at least one. Most is how many may run at a time, those that are added too.
 	Nodes, Most int
+	// Listen is the API address of the first node; empty for a free port.
+	Listen string
 	// Shards of the cluster.
 	Shards int
 	// Patience is how long a node that is restarted may take to end in order; then it is killed.
@@ -64,6 +67,7 @@ func New(ctx context.Context, o Options) (*Fleet, error) {
 	if err != nil {
 		return nil, err
 	}
+	ports[0] = cmp.Or(o.Listen, ports[0])
 	var seeds []string
 	for i := range o.Nodes {
 		f.nodes = append(f.nodes, newNode(o.Dir, i, ports[3*i:]))

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -91,27 +92,59 @@ func typeOf(name string, fields []*granaryv1.Field, example string) eventTypeJSO
 }
 
 func kindListCommand(a *cli.App, t *cli.Target) *cobra.Command {
-	return &cobra.Command{
+	var all bool
+	cmd := &cobra.Command{
 		Use:   "ls",
 		Short: "List kinds",
-		Long: `Lists the kinds that the node runs.
+		Long: `Lists the kinds that the node runs. Without --all, the table leaves out the built-in samples and helpers that
+have no grains.
 
-JSON output, one object per line: as for "granary kind show".`,
+JSON output, one object per line for every kind: as for "granary kind show".`,
 		Example: "  granary kind ls",
 		Args:    cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return listKinds(cmd.Context(), a, t)
+			return listKinds(cmd.Context(), a, t, all || a.JSON())
 		},
 	}
+	cmd.Flags().BoolVar(&all, "all", false, "include the unused samples and helpers")
+	return cmd
 }
 
-func listKinds(ctx context.Context, a *cli.App, t *cli.Target) error {
-	kinds, err := cli.FetchKinds(ctx, t.Call("kind ls"))
+func listKinds(ctx context.Context, a *cli.App, t *cli.Target, all bool) error {
+	conn, err := t.Dial()
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	kinds, err := cli.FetchKinds(ctx, conn.Call("kind ls"))
 	table := a.NewTable("KIND", ">VERSION", "EVENTS", "DESCRIPTION")
+	hidden := 0
 	for _, k := range kinds {
+		if !all && isSampleOrHelper(k) && isUnused(ctx, conn, k) {
+			hidden++
+			continue
+		}
 		err = cmp.Or(err, table.Item(kindOf(k), k.GetName(), fmt.Sprint(k.GetVersion()), eventNames(k), k.GetDescription()))
 	}
-	return cmp.Or(err, table.Flush())
+	err = cmp.Or(err, table.Flush())
+	if hidden > 0 {
+		fmt.Fprintf(a.Err, "--all also lists %s\n", cli.Plural(hidden, "unused sample or helper kind"))
+	}
+	return err
+}
+
+// isSampleOrHelper reports whether a kind comes with Granary, and is not one of the ready-made actors. A user's kind
+// may have a sample's name, but not its events.
+func isSampleOrHelper(k *granaryv1.Kind) bool {
+	builtIn := len(k.GetEvents()) > 0 && strings.HasPrefix(k.GetEvents()[0].GetName(), "granary.")
+	return builtIn && !slices.Contains([]string{"user", "product", "account", "merchant"}, k.GetName())
+}
+
+// isUnused reports whether a kind is known to have no grains.
+func isUnused(ctx context.Context, conn *cli.Conn, k *granaryv1.Kind) bool {
+	page, err := granaryv1.NewGrainServiceClient(conn.Call("kind ls")).
+		List(ctx, &granaryv1.ListRequest{Kind: k.GetName(), PageSize: 1})
+	return err == nil && len(page.GetGrains()) == 0 && page.GetNextPageToken() == ""
 }
 
 func eventNames(k *granaryv1.Kind) string {

@@ -28,11 +28,12 @@ const (
 
 // demo holds the flags of `granary demo`, and what runs.
 type demo struct {
-	nodes int
-	rate  float64
-	run   time.Duration
-	keep  bool
-	app   *apps.App // nil without --app
+	nodes  int
+	listen string
+	rate   float64
+	run    time.Duration
+	keep   bool
+	app    *apps.App // nil without --app
 
 	dir      string
 	fleet    *fleet.Fleet
@@ -65,6 +66,7 @@ JSON output: once ready, dir and nodes (name, pid, listen, config, dataDir, log)
 "granary load run transactions". With --app, a line for every message or reply (stream or query, grain, payload);
 on exit, acknowledged and messages.`,
 		Example: `  granary demo --nodes 3
+  granary demo --nodes 3 --rate 0 --listen 127.0.0.1:7080
   granary demo --rate 1000 --for 30s
   granary demo --app demand`,
 		Args: cli.NoArgs,
@@ -92,6 +94,7 @@ on exit, acknowledged and messages.`,
 	}
 	f := cmd.Flags()
 	f.IntVar(&d.nodes, "nodes", 1, "`number` of nodes")
+	f.StringVar(&d.listen, "listen", "", "loopback API `address` of the first node (default: a free port)")
 	f.Float64Var(&d.rate, "rate", 200, "event `rate` per second; 0 for an empty cluster without traffic")
 	f.DurationVar(&d.run, "for", 0, "how long to run (default: until Ctrl-C)")
 	f.BoolVar(&d.keep, "keep", false, "keep the nodes' data, configuration and logs")
@@ -107,7 +110,7 @@ func startDemo(ctx context.Context, a *cli.App, h *Host, d *demo) (err error) {
 	defer endDemo(ctx, a, d)
 	gone := make(chan string, maxDemoNodes)
 	o := fleet.Options{Path: a.Executable, Environ: config.Without(a.Environ, h.Limits), Dir: d.dir, Nodes: d.nodes,
-		Most: maxDemoNodes, Shards: demoShards, Patience: shutdownTime,
+		Most: maxDemoNodes, Listen: d.listen, Shards: demoShards, Patience: shutdownTime,
 		Gone: func(n *fleet.Node, how string) {
 			select {
 			case gone <- fmt.Sprintf("%s (PID %d) exited: %s; restart it with: granary node restart %s", n.Name,

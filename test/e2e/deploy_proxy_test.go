@@ -7,11 +7,20 @@ import (
 	"testing"
 )
 
-// TestReadmeCluster follows the scaling guide, which continues with the README's app.
-func TestReadmeCluster(t *testing.T) {
+func TestReadme(t *testing.T) {
+	out := newShell(t).run(shellBlocks(t, "README.md"))
+	wantOutput(t, out, "healthy: 3 nodes", "killed demo-b", "(demo-b) has left the cluster", "errors>0: passed, measured 0")
+	wantMatches(t, out, `(?s)"solaris".*"because": "alien".*OUTCOME_APPROVE.*killed.*"solaris".*"because": "alien".*approve`,
+		`(?s)("outcome":"approve".*){3}"outcome":"decline","rule":"card_testing".*"device.cards_1h":3`, `\{"result":500\}`)
+}
+
+// The scaling guide uses the README's app.
+func TestDeployScalingPage(t *testing.T) {
 	runTool(t, "grpcurl", "-version")
 	const probe = "(: <>/dev/tcp/$(tr : / <<<127.0.0.1:7280)) || echo the drained port is closed\n"
-	script := shellBlocks(t, "README.md") + shellBlocks(t, "docs/guides/scaling.md")
+	_, app, _ := strings.Cut(shellBlocks(t, "README.md"), "printf")
+	app, _, _ = strings.Cut(app, ">app.yaml")
+	script := "printf" + app + ">app.yaml\n" + shellBlocks(t, "docs/guides/scaling.md")
 	out := newPageShell(t).run(strings.Replace(script, "wait $load", probe+"wait $load", 1))
 	wantOutput(t, out,
 		"the drained port is closed",

@@ -31,7 +31,8 @@ backup) [[ $2 != create ]] || set -- "$@" --target 127.0.0.1:7080 ;;
 mock-bank) set -- "$@" --listen 127.0.0.1:7980 ;;
 load) [[ $2 == compare || $* == *--target* ]] || set -- "$@" --target 127.0.0.1:7080 ;;
 replay) [[ $* =~ --(target|archive|from-backup) ]] || set -- "$@" --target 127.0.0.1:7080 ;;
-cert | eval | key | proto | recover | restore | salvage | verify | version) ;;
+node) [[ $2 =~ ^(add|kill|restart)$ || $* == *--target* ]] || set -- "$@" --target 127.0.0.1:7080 ;;
+cert | demo | eval | key | proto | recover | restore | salvage | verify | version) ;;
 *) [[ $* == *--target* ]] || set -- "$@" --target 127.0.0.1:7080 ;;
 esac
 exec "$TEST_BINARY" "$@"`
