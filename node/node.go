@@ -107,7 +107,7 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 	return n, nil
 }
 
-// logRecovery reports what the node has recovered after a crash. Grains replay their own events when they are next used.
+// logRecovery reports what the node has recovered after a crash. Each grain replays its events at its next use.
 func (n *Node) logRecovery(took time.Duration) {
 	var replicas, entries uint64
 	for _, s := range n.engine.Statuses() {

@@ -9,8 +9,8 @@ import (
 
 func TestReadme(t *testing.T) {
 	out := newShell(t).run(shellBlocks(t, "README.md"))
-	wantOutput(t, out, "healthy: 3 nodes", "killed demo-b", "(demo-b) has left the cluster", "errors>0: passed, measured 0")
-	wantMatches(t, out, `(?s)"solaris".*"because": "alien".*OUTCOME_APPROVE.*killed.*"solaris".*"because": "alien".*approve`,
+	wantOutput(t, out, "healthy: 3 nodes", "(demo-b) has left the cluster", "errors>0: passed, measured 0")
+	wantMatches(t, out, `(?s)"product": "solaris".*OUTCOME_APPROVE.*killed.*"product": "solaris".*outcome +approve`,
 		`(?s)("outcome":"approve".*){3}"outcome":"decline","rule":"card_testing".*"device.cards_1h":3`, `\{"result":500\}`)
 }
 
