@@ -27,6 +27,7 @@ func TestYAMLSpellings(t *testing.T) {
 		"storage.cache_size=auto":    {"", "storage: {cache_size: Auto}"},
 		"storage.max_compactions=3":  {"storage: {max_compactions: 3}", "--max-compactions 3"},
 		"archive.url=file:///a":      {"archive: {url: 'file:///a'}", "--archive file:///a"},
+		"archive.seal_age=36h0m0s":   {"archive: {seal_age: 36h}", "archive: {seal_age: 1d12h}"},
 		"max_state_size=256MiB":      {"max_state_size: 256MiB", "--max-state-size 256MiB"},
 	} {
 		for _, file := range files {

@@ -17,6 +17,7 @@ import (
 	"github.com/granary-dev/granary/cluster/capacity/tuning"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/auth"
+	"github.com/granary-dev/granary/internal/duration"
 	"github.com/granary-dev/granary/internal/netaddr"
 	"github.com/granary-dev/granary/internal/userpath"
 )
@@ -24,7 +25,7 @@ import (
 // delay is a duration that may be 0.
 func delay(to *time.Duration) value[time.Duration] {
 	return value[time.Duration]{to, "duration", func(text string) (time.Duration, error) {
-		d, err := time.ParseDuration(text)
+		d, err := duration.Parse(text)
 		return d, want(err == nil && d >= 0, "a duration such as 500ms, 30s or 5m")
 	}, time.Duration.String}
 }
