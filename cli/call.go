@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -63,6 +64,18 @@ func FetchNodes(ctx context.Context, c grpc.ClientConnInterface) ([]*granaryv1.N
 func FetchKinds(ctx context.Context, c grpc.ClientConnInterface) ([]*granaryv1.Kind, error) {
 	r, err := granaryv1.NewKindServiceClient(c).List(ctx, &granaryv1.KindServiceListRequest{})
 	return r.GetKinds(), err
+}
+
+// IsUnusedSample reports whether a kind is a built-in sample or helper that is known to have no grains. Lists leave
+// those out. A user's kind may have a sample's name, but not its events.
+func IsUnusedSample(ctx context.Context, c grpc.ClientConnInterface, k *granaryv1.Kind) bool {
+	builtIn := len(k.GetEvents()) > 0 && strings.HasPrefix(k.GetEvents()[0].GetName(), "granary.")
+	readyMade := slices.Contains([]string{"user", "product", "account", "merchant"}, k.GetName())
+	if !builtIn || readyMade {
+		return false
+	}
+	page, err := granaryv1.NewGrainServiceClient(c).List(ctx, &granaryv1.ListRequest{Kind: k.GetName(), PageSize: 1})
+	return err == nil && len(page.GetGrains()) == 0 && page.GetNextPageToken() == ""
 }
 
 // Healthy reports whether a status describes a healthy cluster.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -120,7 +119,7 @@ func listKinds(ctx context.Context, a *cli.App, t *cli.Target, all bool) error {
 	table := a.NewTable("KIND", ">VERSION", "EVENTS", "DESCRIPTION")
 	hidden := 0
 	for _, k := range kinds {
-		if !all && isSampleOrHelper(k) && isUnused(ctx, conn, k) {
+		if !all && cli.IsUnusedSample(ctx, conn.Call("kind ls"), k) {
 			hidden++
 			continue
 		}
@@ -131,20 +130,6 @@ func listKinds(ctx context.Context, a *cli.App, t *cli.Target, all bool) error {
 		fmt.Fprintf(a.Err, "--all also lists %s\n", cli.Plural(hidden, "unused sample or helper kind"))
 	}
 	return err
-}
-
-// isSampleOrHelper reports whether a kind comes with Granary, and is not one of the ready-made actors. A user's kind
-// may have a sample's name, but not its events.
-func isSampleOrHelper(k *granaryv1.Kind) bool {
-	builtIn := len(k.GetEvents()) > 0 && strings.HasPrefix(k.GetEvents()[0].GetName(), "granary.")
-	return builtIn && !slices.Contains([]string{"user", "product", "account", "merchant"}, k.GetName())
-}
-
-// isUnused reports whether a kind is known to have no grains.
-func isUnused(ctx context.Context, conn *cli.Conn, k *granaryv1.Kind) bool {
-	page, err := granaryv1.NewGrainServiceClient(conn.Call("kind ls")).
-		List(ctx, &granaryv1.ListRequest{Kind: k.GetName(), PageSize: 1})
-	return err == nil && len(page.GetGrains()) == 0 && page.GetNextPageToken() == ""
 }
 
 func eventNames(k *granaryv1.Kind) string {

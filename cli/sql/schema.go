@@ -3,6 +3,7 @@ package sql
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/granary-dev/granary/cli"
@@ -10,7 +11,7 @@ import (
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 )
 
-const dotHelp = `.tables [TEXT]   List the tables, or those with TEXT in their name
+const dotHelp = `.tables [TEXT]   List the tables with TEXT in their name, or all but unused samples
 .schema [TABLE]  Show the columns of a table, or of all tables
 .help            Show this list
 
@@ -37,10 +38,35 @@ func (c *sqlClient) describe(ctx context.Context, words []string) error {
 	if err != nil {
 		return err
 	}
-	if command == ".tables" {
-		return c.printTables(tables, name)
+	switch {
+	case command == ".schema":
+		return c.printSchema(tables, name)
+	case name == "" && !c.JSON() && c.Format != formatCSV:
+		return c.printUsedTables(ctx, tables)
 	}
-	return c.printSchema(tables, name)
+	return c.printTables(tables, name)
+}
+
+// printUsedTables leaves out the tables of the kinds that `granary kind ls` leaves out.
+func (c *sqlClient) printUsedTables(ctx context.Context, tables []*sqlv1.Table) error {
+	call := c.conn.Call("list tables")
+	kinds, _ := cli.FetchKinds(ctx, call) // without them, every table is listed
+	used := map[string]bool{}             // by the name of a kind or of its stream
+	for _, k := range kinds {
+		isUsed := !cli.IsUnusedSample(ctx, call, k)
+		for _, source := range append([]string{k.GetName()}, k.GetStreams()...) {
+			used[source] = used[source] || isUsed
+		}
+	}
+	shown := slices.DeleteFunc(slices.Clone(tables), func(t *sqlv1.Table) bool {
+		isUsed, ofKind := used[t.Source]
+		return ofKind && !isUsed && t.Type != sqlv1.TableType_TABLE_TYPE_TOPIC
+	})
+	err := c.printTables(shown, "")
+	if hidden := len(tables) - len(shown); hidden > 0 {
+		fmt.Fprintf(c.Err, ".tables TEXT also searches %s of unused sample or helper kinds\n", cli.Plural(hidden, "table"))
+	}
+	return err
 }
 
 func (c *sqlClient) printTables(tables []*sqlv1.Table, part string) error {

@@ -238,3 +238,25 @@ func (a *applications) job() func() {
 		a.expect("job.finished", &p, want, func(got counts, grain string) { got[grain+p.Status.String()]++ })
 	}
 }
+
+func TestListsHideUnusedSamples(t *testing.T) {
+	t.Parallel()
+	out := newShell(t).run(`
+granary dev --shards 1 >/dev/null 2>&1 &
+until granary status >/dev/null 2>&1; do sleep 0.05; done
+samples() { echo "$*:" $(granary "$@" | grep -oE '^(user|demand|demand_late|job|heartbeat_alerts) '); }
+samples kind ls
+samples sql .tables
+samples sql '.tables job'
+granary ask demand/tent Sold '{"units":1}' >/dev/null
+granary ask heartbeat/pump Reading '{"bpm":70}' >/dev/null
+samples kind ls
+samples sql .tables
+kill %1; wait`)
+	wantOutput(t, out, `kind ls: user
+sql .tables: user
+sql .tables job: job
+kind ls: demand user
+sql .tables: demand demand_late heartbeat_alerts user
+`)
+}
