@@ -64,7 +64,8 @@ install: ## Put a quick build on PATH with go install
 	go install ./cmd/granary
 
 .PHONY: demo
-demo: quick-build ## Show a declined payment, a chargeback, a changed app, a recommendation, a checkout and crash recovery
+demo: quick-build ## Show three nodes that survive a crash, then apps: a decline, a chargeback, a recommendation and a checkout
+	scripts/demo-failover.sh
 	scripts/demo.sh
 
 .PHONY: demo-cluster

@@ -1,57 +1,9 @@
 #!/usr/bin/env bash
-# A tour of one node: a declined payment, a chargeback, a changed app, a recommendation, a checkout and a crash.
-# It fails if one is missing.
-# Usage: scripts/demo.sh [duration of the load during the crash] [binary]. `make demo` builds bin/granary first.
-set -euo pipefail
-run_for=${1:-3s}
-root=$(cd "$(dirname "$0")/.." && pwd)
-binary=${2:-$root/bin/granary}
+# The second part of `make demo`, a tour of apps on one node: a declined payment, a chargeback, a changed app, a
+# recommendation and a checkout. It fails if one is missing.
+# Usage: scripts/demo.sh [binary]
+. "$(dirname "$0")/demo-common.sh"
 now=$(date +%s)
-target=127.0.0.1:0
-bold= normal=
-if [ -t 1 ] && [ -z "${NO_COLOR:-}" ]; then bold=$'\033[1m' normal=$'\033[0m'; fi
-
-dir=$(mktemp -d)
-cd "$dir"
-stop() {
-	code=$?
-	{ kill -9 $(jobs -pr) && wait; } 2>/dev/null || true
-	[ $code -eq 0 ] || tail -n 20 node.log >&2 || true
-	rm -rf "$dir"
-}
-trap stop EXIT
-
-granary() { "$binary" "$@" --target "$target"; }
-step() { printf '\n%s== %s%s\n' "$bold" "$1" "$normal"; }
-
-# show prints a command, then runs it.
-show() {
-	printf '\n$'
-	for word; do
-		if [[ $word == [{/]* || $word == *' '* ]]; then printf " '%s'" "$word"; else printf ' %s' "$word"; fi
-	done
-	echo
-	"$@"
-}
-
-# await repeats a command until its output matches a pattern.
-await() {
-	local pattern=$1 deadline=$((SECONDS + 60)) output
-	shift
-	until output=$("$@" 2>&1) && [[ $output =~ $pattern ]]; do
-		[ $SECONDS -lt $deadline ] && kill -0 $node || { echo "$* did not show $pattern: $output" >&2; exit 1; }
-		sleep 0.05
-	done
-}
-
-start_node() {
-	: >node.log
-	"$binary" dev -o json --supervise=false --listen "$target" --data-dir data --connectors connectors.yaml \
-		>>node.log 2>&1 </dev/null &
-	node=$!
-	await '"listen":"([^"]*)"' cat node.log
-	target=${BASH_REMATCH[1]}
-}
 
 # start_bank starts the mock bank, and writes the file that lets the node call it.
 start_bank() {
@@ -69,8 +21,8 @@ quietly() { "$@" >quiet.log 2>&1 || { cat quiet.log; exit 1; }; }
 
 step "An app is one file of features, models and rules. This one decides on card payments"
 start_bank
-start_node
-quietly "$binary" app init --template card-fraud --dir cards
+start_granary dev --listen 127.0.0.1:0 --supervise=false --data-dir data --connectors connectors.yaml
+quietly granary app init --template card-fraud --dir cards
 show sed -n '/^entities:/,/otherwise: approve/p' cards/app.yaml
 show granary app apply cards/app.yaml
 
@@ -120,7 +72,7 @@ pay d | tee decision.txt
 grep -q 'decline.*ring' decision.txt
 
 step "A recommendation from another app: Ada has viewed a tent, and will spend up to 100"
-quietly "$binary" app init --template store --dir store
+quietly granary app init --template store --dir store
 awk -v now="$now" -f store/views.awk >store/views.csv
 granary app apply store/app.yaml >/dev/null
 quietly granary import app store catalog store/catalog.csv
@@ -137,7 +89,7 @@ rank | tee list.txt
 [[ $(<list.txt) == *lantern* && $(<list.txt) != *stove* ]] || exit 1
 
 step "A checkout is a script: it reserves stock, asks for a decision and charges a mock bank, or undoes its steps"
-quietly "$binary" app init --template checkout --dir checkout
+quietly granary app init --template checkout --dir checkout
 sed -i.old "s|http://127.0.0.1:[0-9]*|http://$bank|" checkout/app.yaml
 show cat checkout/checkout.star
 show granary app apply checkout/app.yaml
@@ -163,23 +115,7 @@ show grep ^bank: bank.log
 show granary sql 'SELECT key, status, reason FROM checkout_order ORDER BY key'
 show granary sql 'SELECT key, units FROM checkout_stock'
 
-step "A crash: kill the node under load, restart it, and count every acknowledged event"
-before=$(granary app explain cards tv)
-load=(load run measurements --rate 5000 --probes 100 --for "$run_for")
-printf '\n$ granary %s &\n' "${load[*]}"
-"$binary" "${load[@]}" --target "$target" >load.log 2>&1 &
-loader=$!
-await probe/ granary grain ls probe
-{ show kill -9 $node && wait $node; } 2>/dev/null || true
-start_node
-printf '$ granary dev --data-dir data &\n\n'
-wait $loader || { cat load.log; exit 1; }
-cat load.log
-[ "$(granary app explain cards tv)" = "$before" ] || { echo "the decision on card c42 changed" >&2; exit 1; }
-
 cat <<EOF
-
-${bold}Nothing was lost or counted twice, and the decision on card c42 is still in the journal.${normal}
 
 Next:
   bin/granary demo                            # explore two live apps in the console; --nodes 3 to try failover

@@ -8,13 +8,10 @@ import (
 	"testing"
 )
 
-// The script fails by itself unless it sees a decline, a chargeback, a recommendation, a refund and an
-// exact recount.
+// The script fails by itself unless it sees a decline, a chargeback, a recommendation and a refund.
 func TestDemoScript(t *testing.T) {
 	t.Parallel()
-	script, err := filepath.Abs("../../scripts/demo.sh")
-	must(t, err)
-	out := newShell(t).run(`'` + script + `' 1s "$TEST_BINARY" 2>&1; test -z "$(ls "$TMPDIR")"`)
+	out := runDemoScript(t, "demo.sh")
 	wantNoWarning(t, out)
 	if !strings.Contains(out, "app init --template") {
 		t.Error("the script does not suggest an app")
@@ -22,6 +19,18 @@ func TestDemoScript(t *testing.T) {
 	if _, commands, _ := strings.Cut(out, "$ granary "); !strings.HasPrefix(commands, "app apply") {
 		t.Errorf("the script does not start with an app:\n%s", out)
 	}
+}
+
+// The script fails by itself if an answer is missing, differs after a crash, or the load loses an event.
+func TestFailoverDemoScript(t *testing.T) {
+	wantOutput(t, runDemoScript(t, "demo-failover.sh"), "(demo-b) has left the cluster", "recovered from a crash")
+}
+
+// runDemoScript also checks that the script leaves no files.
+func runDemoScript(t *testing.T, name string) string {
+	script, err := filepath.Abs("../../scripts/" + name)
+	must(t, err)
+	return newShell(t).run(shellQuote(script) + ` "$TEST_BINARY" 2>&1; test -z "$(ls "$TMPDIR")"`)
 }
 
 func TestPolicyAndExplain(t *testing.T) {
