@@ -94,7 +94,7 @@ build/e2e.test:
 	$(go_test) -c -tags $(e2e_tags) -o $@ ./test/e2e
 
 .PHONY: test-examples
-test-examples: build/e2e.test ## Test the exported .proto files and the Kafka examples (needs protoc and kcat)
+test-examples: build/e2e.test ## Test the exported .proto files, the gRPC guide and the Kafka examples (needs protoc, Python's gRPC and kcat)
 	$(e2e) '^TestExample'
 
 check-clients test-clients: export PATH := $(CURDIR)/build/client-tools/bin:$(PATH)

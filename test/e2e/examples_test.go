@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"path/filepath"
+	"strings"
 	"testing"
 )
 
@@ -12,21 +13,16 @@ func TestExampleProtoc(t *testing.T) {
 protoc -I proto --fatal_warnings -o all.binpb $(find proto -name '*.proto')`)
 }
 
-// TestExamplePythonStubs runs the example in the help, and calls a node with the stubs and the client in one program.
-// Only the system's Python has the packages that match its protoc.
-func TestExamplePythonStubs(t *testing.T) {
-	client, err := filepath.Abs("../../client/python")
+// TestExampleGRPCPage runs the Python and Go programs; TestDeployGrpcurl runs the rest. Only the system's Python has
+// the packages that match its protoc. The Python client is on its path too, and must not hide the stubs.
+func TestExampleGRPCPage(t *testing.T) {
+	root, err := filepath.Abs("../..")
 	must(t, err)
-	wantMatches(t, newShell(t).run(`
-eval "$(granary proto export --help | grep -E '^  (granary proto export proto|protoc)')"
-protoc -I proto --plugin=protoc-gen-grpc="$(command -v grpc_python_plugin)" --grpc_out=. granary/v1/kind.proto
-granary dev --data-dir data &
-until granary status >/dev/null 2>&1; do sleep 1; done
-PYTHONPATH=`+client+` /usr/bin/python3 -B -c '
-import granary, grpc
-from granary.v1 import event_pb2, kind_pb2, kind_pb2_grpc
-stub = kind_pb2_grpc.KindServiceStub(grpc.insecure_channel("127.0.0.1:7080"))
-kinds = stub.List(kind_pb2.KindServiceListRequest()).kinds
-print("account" in [kind.name for kind in kinds], list(granary.Client("127.0.0.1:7080").sql("SELECT 7")))'
-kill $! && wait`), `True \[\(7,\)\]`)
+	s := newShell(t)
+	s.install("grpcurl", "")
+	s.install("python3", "PYTHONPATH="+shellQuote(root)+`/client/python exec /usr/bin/python3 -B "$@"`)
+	script := strings.Replace(shellBlocks(t, "docs/guides/grpc.md"), "../granary", shellQuote(root), 1)
+	wantOutput(t, s.run("export GOWORK=off GOSUMDB=off\n"+script),
+		"solaris because of alien\napproved: True duplicate: False\np1 approve\nALREADY_EXISTS ID_CONFLICT\n",
+		"solaris because of alien\napproved: true duplicate: true\np2 decline\nAlreadyExists ID_CONFLICT\n")
 }

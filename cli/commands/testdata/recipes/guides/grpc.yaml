@@ -1,4 +1,4 @@
-Calling the API with grpcurl:
+gRPC from Python, Go and a shell:
   tests:
     a new key:
       - {send: payment, with: {id: p1, card: ada, cents: 1000}, expect: {outcome: approve, failed: []}}
