@@ -1,7 +1,7 @@
 import type { Page } from '@playwright/test';
 import { readFile } from 'node:fs/promises';
 import type { Spec } from '../src/lib/apps';
-import { amountUnit, namedUnit, withUnit } from '../src/views/review/units';
+import { amountUnit, namedUnit, withoutProvider, withUnit } from '../src/views/review/units';
 import { linesOf } from '../src/views/sql/lines';
 import type { Cell } from '../src/views/sql/result';
 import { analystTest as test, button, expect, expectPresentable, panel, screenshot, url } from './fixtures';
@@ -41,6 +41,7 @@ test("a provider's amounts have its minor units", () => {
   for (const unit of [namedUnit(spec, 'payment', 'cents'), amountUnit(spec, 'refund')]) {
     const texts = ['CLP', 'IDR', 'EUR'].map((c) => withUnit({ intValue: '3000' }, unit, c));
     expect(texts).toEqual(['30 CLP', '3,000.00 IDR', '30.00 EUR']);
+    expect(withUnit({ intValue: '30' }, withoutProvider(unit), 'CLP')).toBe('30 CLP');
   }
 });
 

@@ -121,7 +121,26 @@ func (s Service) readTimeline(ctx context.Context, a *registry.App, c *reviewv1.
 	if err != nil || labelled.Flag.GetReview() != c.Name {
 		return nil, err
 	}
-	return read.Timeline(a, labelled), nil
+	return timelineOf(a, labelled), nil
+}
+
+// timelineOf converts a provider's minor units to those of ISO 4217, as in the case's amount.
+func timelineOf(a *registry.App, c *pb.Case) []*appv1.GivenLabel {
+	timeline := read.Timeline(a, c)
+	event := a.Active.Event(c.Opened.GetEvent().GetType())
+	if event == nil {
+		return timeline
+	}
+	currency, _ := event.FieldAmount().Currency(event.Read(c.Opened.Event.Json))
+	for _, change := range timeline {
+		sources := spec.Find(a.Active.Spec.Labels, change.Name).GetSources()
+		i := slices.IndexFunc(sources, func(s *appv1.LabelSource) bool { return s.Amount != "" })
+		if i >= 0 && change.Amount != nil {
+			provider := spec.ProviderOf(a.Active.Spec, sources[i].Event, sources[i].Amount)
+			change.Amount = new(provider.ToISO(*change.Amount, currency))
+		}
+	}
+	return timeline
 }
 
 func (s Service) explainEvent(ctx context.Context, a *registry.App, c *reviewv1.Case, o *pb.OpenReview,

@@ -81,7 +81,7 @@ func (s Service) GetDecision(ctx context.Context, id *appv1.ExplainDecisionReque
 		return nil, err
 	}
 	c.Entities = d.entities(res.Keys)
-	res.Timeline = read.Timeline(d.app, d.Case)
+	res.Timeline = timelineOf(d.app, d.Case)
 	if d.Retracted != 0 {
 		res.Label = ""
 	}

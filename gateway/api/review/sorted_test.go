@@ -75,6 +75,35 @@ decide: {payment: {rules: [{name: all, when: cents > 0, then: review}]}}
 	}
 }
 
+func TestTimelineOfAProviderIsInISOUnits(t *testing.T) {
+	d := start(t)
+	d.Apply(`
+app: pay
+sources: {hook: {verify: adyen, events: {AUTHORISATION: payment, REFUND: refund}}}
+events:
+  payment:
+    fields: {id: string, card: string, currency: string, cents: {type: int, from: NotificationRequestItem.amount.value}}
+    id: id
+  refund:
+    fields: {id: string, payment: string, cents: {type: int, from: NotificationRequestItem.amount.value}}
+    id: id
+labels: {refunded: {of: payment, by: refund.payment, amount: refund.cents}}
+entities: {card: {key: card, features: {spent: {sum: payment.cents}}}}
+decide: {payment: {rules: [{name: queued, when: currency != 'CLP', then: review}]}}
+`)
+	const amount = `"NotificationRequestItem":{"amount":{"value":%d}}}`
+	for code, want := range map[string]string{"ISK": "313 100", "CLP": "313 100", "IDR": "3130000 1000000",
+		"EUR": "31300 10000"} {
+		d.Send("payment", fmt.Sprintf(`{"id":%q,"card":"ada","currency":%[1]q,`, code)+fmt.Sprintf(amount, 31300))
+		d.Send("refund", fmt.Sprintf(`{"id":%q,"payment":%[1]q,`, code)+fmt.Sprintf(amount, 10000))
+		testkit.Eventually(t, "the refund", func() bool { return len(d.getDecision(code).Timeline) == 1 })
+		res := d.getDecision(code)
+		if got := fmt.Sprintf("%.0f %.0f", res.Case.GetAmount(), res.Timeline[0].GetAmount()); got != want {
+			t.Errorf("%s: the payment and its refund are %s, want %s", code, got, want)
+		}
+	}
+}
+
 func TestColumnsFollowTheActiveVersion(t *testing.T) {
 	d := start(t)
 	d.Apply(priced)

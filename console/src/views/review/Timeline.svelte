@@ -6,7 +6,7 @@
   import Time from '../../components/Time.svelte';
   import type { Spec } from '../../lib/apps';
   import { amountText, type Details, type GivenVerdict } from './cases';
-  import { amountUnit, withUnit } from './units';
+  import { amountUnit, withoutProvider, withUnit } from './units';
 
   const { details, spec = {}, currency }: { details: Details; spec?: Spec; currency?: string } = $props();
   const { case: c, label, timeline = [], verdicts = [] } = $derived(details);
@@ -16,7 +16,10 @@
     ...labels.map(({ name, value, time, amount }) => ({
       time,
       text: value ? name : `not ${name}`,
-      amount: amount === undefined ? '' : withUnit({ doubleValue: amount }, amountUnit(spec, name), currency),
+      amount:
+        amount === undefined
+          ? ''
+          : withUnit({ doubleValue: amount }, withoutProvider(amountUnit(spec, name)), currency),
     })),
     ...verdicts.map((given) => ({
       time: given.time,

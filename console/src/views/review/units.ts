@@ -69,6 +69,9 @@ export const numberOf = (v: Value) => Number(v.intValue ?? v.doubleValue);
 /** A minor unit may name its provider, as in "cents of adyen". */
 export const providerIn = (unit = ''): string | undefined => unit.split(' of ')[1];
 
+/** GetCase has already converted a provider's minor units. */
+export const withoutProvider = (unit?: string) => unit?.split(' of ')[0];
+
 function withProvider(unit: string | undefined, spec: Spec, event: string | undefined, field: string) {
   const provider = isMinor(unit) && providerOf(spec, event ?? '', field);
   return provider ? `${unit} of ${provider}` : unit;

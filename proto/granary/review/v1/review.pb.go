@@ -178,7 +178,8 @@ type Case struct {
 	MarkTime *timestamppb.Timestamp `protobuf:"bytes,13,opt,name=mark_time,json=markTime,proto3" json:"mark_time,omitempty"`
 	// The reviewer's note.
 	Note string `protobuf:"bytes,14,opt,name=note,proto3" json:"note,omitempty"`
-	// The amount in the unit of its field. Unset if the event has none.
+	// The amount in the unit of its field. Adyen's and Stripe's minor units are converted to those of ISO 4217. Unset if
+	// the event has none.
 	Amount *float64 `protobuf:"fixed64,15,opt,name=amount,proto3,oneof" json:"amount,omitempty"`
 	// The name of that field in the app's active version. An account's is "amount_cents".
 	AmountField string `protobuf:"bytes,16,opt,name=amount_field,json=amountField,proto3" json:"amount_field,omitempty"`
@@ -938,7 +939,8 @@ type GetCaseResponse struct {
 	// For an app, the event's keys as the active version reads them. ChangeLists takes them.
 	Keys []*Key `protobuf:"bytes,6,rep,name=keys,proto3" json:"keys,omitempty"`
 	// As in ExplainDecisionResponse: what has happened since the event, such as a failure or a refund. For an account, it
-	// has the labels that no reviewer gave.
+	// has the labels that no reviewer gave. Adyen's and Stripe's minor units are converted to those of ISO 4217, as in
+	// Case.amount.
 	Timeline []*v1.GivenLabel `protobuf:"bytes,7,rep,name=timeline,proto3" json:"timeline,omitempty"`
 	// The verdicts and dismissals, oldest first.
 	Verdicts      []*v1.GivenVerdict `protobuf:"bytes,8,rep,name=verdicts,proto3" json:"verdicts,omitempty"`
