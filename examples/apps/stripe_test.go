@@ -299,14 +299,27 @@ func TestEveryStatusAndReasonOfStripe(t *testing.T) {
 	}
 }
 
+func TestFailedChargeCountsOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := serve(t, "stripe")
+		failed := chargeNews("failed", object{"created": s.now().Add(-time.Minute).Unix()})
+		s.tell("ada", []news{failed, failed}, false)
+		time.Sleep(5 * time.Second)
+		if got := s.app.Features("customer", "cus_ada", time.Time{})["failures"]; got != int64(1) {
+			t.Errorf("got %v failures, want 1", got)
+		}
+	})
+}
+
 func TestCasesOfTheCheckout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := serve(t, "stripe-checkout")
+		withdrawn := disputeNews("funds_withdrawn", "duplicate", "needs_response")
 		s.tell("refused", []news{refusal("do_not_honor")}, false)
 		s.tell("disputed", []news{paid, chargeNews("refunded", object{"amount_refunded": 200}),
-			disputeNews("created", "duplicate", "needs_response"), disputeNews("updated", "duplicate", "under_review"),
-			disputeNews("closed", "duplicate", "won")}, true)
-		s.tell("in-part", []news{paid, disputeNews("closed", "duplicate", "lost"),
+			disputeNews("created", "duplicate", "needs_response"), withdrawn,
+			disputeNews("closed", "duplicate", "won"), reinstated("duplicate", "won", 900)}, true)
+		s.tell("in-part", []news{paid, withdrawn, disputeNews("closed", "duplicate", "lost"),
 			reinstated("duplicate", "lost", 300)}, true)
 		time.Sleep(5 * time.Second)
 		reviews := reviewv1.NewReviewServiceClient(s.conn)
@@ -320,7 +333,7 @@ func TestCasesOfTheCheckout(t *testing.T) {
 		want := map[string]string{
 			"in-part":  "STATE_OPEN 900 JPY, failed=false 0, disputed=true 900, disputed=true -300",
 			"refused":  "STATE_FAILED 900 JPY, failed=true 0",
-			"disputed": "STATE_OPEN 900 JPY, failed=false 0, refund=true 200, disputed=true 900, disputed=false -900",
+			"disputed": "STATE_OPEN 900 JPY, failed=false 0, refund=true 200, disputed=true 900, disputed=true -900",
 		}
 		if !maps.Equal(got, want) {
 			t.Errorf("got %q, want %q", got, want)

@@ -22,7 +22,8 @@ sources:
       charge.dispute.created: report
       charge.dispute.updated: report  # the reason may change
       charge.dispute.closed: report
-      charge.dispute.funds_reinstated: report
+      charge.dispute.funds_withdrawn: withdrawal  # an inquiry moves no money
+      charge.dispute.funds_reinstated: reinstatement
 
 events:
   payment:  # your checkout sends this, and puts its id into the PaymentIntent's metadata as "attempt"
@@ -60,22 +61,56 @@ events:
       about: {type: string, from: [data.object.charge, data.object.metadata.attempt, data.object.id], required: true}
       reason: {type: string, from: [data.object.reason, data.object.cancellation_reason, data.object.fraud_details.user_report]}
       earlier: {type: string, from: [data.previous_attributes.reason, data.previous_attributes.fraud_details.user_report]}
+      dispute: {type: string, from: data.object.id}
       status: {type: string, from: data.object.status}
       inquiry: {type: bool, value: "has(status) && status.startsWith('warning_')"}  # the bank only asks
       captured: {type: bool, from: data.object.captured}
       currency: {type: string, from: data.object.currency}
-      stripe_amount: {type: int, from: [data.object.amount_refunded, data.object.amount]}
+      refunded: {type: int, from: data.object.amount_refunded}  # the total so far
+      # Stripe's minor units differ from ISO 4217 for three currencies.
+      divisor: {type: double, value: "!has(currency) ? 1.0 : currency in ['isk', 'ugx'] ? 100.0 : currency == 'mga' ? 0.01 : 1.0"}
+      cents: {type: int, value: int(math.round(refunded / divisor))}
+    id: id
+    time: at
+    store: declared
+  withdrawal:
+    fields:
+      id: {type: string, from: data.object.id, required: true}  # the dispute's, as Stripe may send two events for it
+      at: {type: time, from: created}
+      kind: {type: string, from: type}
+      charge: {type: string, from: data.object.charge, required: true}
+      currency: {type: string, from: data.object.currency}
+      stripe_amount: {type: int, from: data.object.amount}
+      divisor: {type: double, value: "!has(currency) ? 1.0 : currency in ['isk', 'ugx'] ? 100.0 : currency == 'mga' ? 0.01 : 1.0"}
+      cents: {type: int, value: int(math.round(stripe_amount / divisor))}
+    id: id
+    time: at
+    store: declared
+  reinstatement:
+    fields:
+      id: {type: string, from: data.object.id, required: true}
+      at: {type: time, from: created}
+      kind: {type: string, from: type}
+      charge: {type: string, from: data.object.charge, required: true}
+      currency: {type: string, from: data.object.currency}
+      stripe_amount: {type: int, from: data.object.amount}
+      status: {type: string, from: data.object.status}
       moves: {type: [{amount: int, exchange_rate: double}], from: data.object.balance_transactions}
       # A dispute that is won in part ends as lost. Only its transactions, in your payout currency, have the part.
       returned:
         type: double
         value: "moves.filter(m, m.amount > 0).map(m, m.amount / (has(m.exchange_rate) ? m.exchange_rate : 1.0)).sum()"
-      # Stripe's minor units differ from ISO 4217 for three currencies.
       divisor: {type: double, value: "!has(currency) ? 1.0 : currency in ['isk', 'ugx'] ? 100.0 : currency == 'mga' ? 0.01 : 1.0"}
-      cents: {type: int, value: "int(math.round((stripe_amount - (has(returned) ? returned : 0.0)) / divisor))"}
+      cents:
+        type: int
+        value: "int(math.round(-(has(returned) && status != 'won' ? returned : double(stripe_amount)) / divisor))"
     id: id
     time: at
     store: declared
+  # Stripe's times are whole seconds, and of equal times the later arrival wins. These timers break such a tie by
+  # repeating a dispute's later status a second later.
+  escalation: {after: report, per: dispute, wait: 1s, where: kind == 'charge.dispute.updated' && !inquiry}
+  ending: {after: report, per: dispute, wait: 1s, where: "status in ['warning_closed', 'won', 'lost']"}
 
 labels:
   failed: {of: payment, by: result.attempt, value: kind != 'charge.succeeded'}  # a later success undoes it
@@ -85,18 +120,20 @@ labels:
     where: kind != 'charge.succeeded' && has(code) &&
       code in ['stolen_card', 'lost_card', 'pickup_card', 'fraudulent', 'merchant_blacklist', 'highest_risk_level']
   refund: {of: payment, by: report.about, where: kind == 'charge.refunded' && captured, amount: report.cents, running: true}
-  disputed: {of: payment, by: report.about, where: kind.startsWith('charge.dispute.'), amount: report.cents, running: true,
-    value: "!(has(status) && status in ['won', 'warning_closed'])"}
+  disputed: {of: payment, by: [withdrawal.charge, reinstatement.charge], amount: [withdrawal.cents, reinstatement.cents]}
   inquiry:  # true until an inquiry about fraud is closed, or becomes a dispute
     of: payment
-    by: report.about
+    by: [report.about, escalation.about, ending.about]
     where: kind.startsWith('charge.dispute.') && (reason == 'fraudulent' || earlier == 'fraudulent')
     value: "reason == 'fraudulent' && inquiry && status != 'warning_closed'"
-  fraud:  # the README has a table of what sets and clears it
+  won:  # the win has cleared the label fraud, although the payment may have a second dispute
     of: payment
     by: report.about
-    where: kind.startsWith('radar.') ||
-      !inquiry && !(kind in ['charge.refunded', 'charge.dispute.funds_reinstated']) && (reason == 'fraudulent' ||
+    where: status == 'won' && reason in ['fraudulent', 'unrecognized', 'debit_not_authorized']
+  fraud:  # the README has a table of what sets and clears it
+    of: payment
+    by: [report.about, ending.about]
+    where: kind.startsWith('radar.') || !inquiry && kind != 'charge.refunded' && (reason == 'fraudulent' ||
       reason in ['unrecognized', 'debit_not_authorized'] && status in ['lost', 'won'] ||
       has(earlier) && earlier == 'fraudulent' && !(reason in ['unrecognized', 'debit_not_authorized']))
     value: kind.startsWith('radar.') ||
@@ -119,6 +156,9 @@ entities:
       failures: {count: failed, over: 1d}
       frauds: {count: fraud}  # a window would miss the dispute of an older payment
       inquiries: {count: inquiry}
+      wins: {count: won}
+      # Only its sign matters, so this may mix currencies. A sum that a rule reads must say so in its where.
+      withheld: {sum: disputed.amount, where: has(unit)}
   device:
     key: device
     features:
@@ -130,6 +170,12 @@ entities:
     key: [customer, unit]
     features:
       usual: {avg: payment.cents, over: 90d, outcome: [approve, review], unless: failed}
+  dispute:  # the key of the timers
+    key: dispute
+    stale: 1s  # so that it owns no events, and they are erased with their payment
+    ttl: 1d
+    features:
+      reports: {count: report, over: 1d, where: kind.startsWith('charge.dispute.')}
 
 derive:
   ratio: cents / account.usual
@@ -162,6 +208,7 @@ decide:
       - {name: many_failures, when: customer.failures >= 5 || has(card.failures) && card.failures >= 5, then: decline}
       - {name: high_risk, when: risk >= 0.8, then: decline}
       - {name: medium_risk, when: risk >= 0.3, then: review}
+      - {name: second_dispute, when: has(card.wins) && card.wins > 0 && card.withheld > 0, then: review}
       - {name: open_inquiry, when: has(card.inquiries) && card.inquiries > 0, then: review}
       - {name: tried_stolen_card, when: customer.stolen > 0 || has(device.stolen) && device.stolen > 0, then: review}
       # The model replaces these rules once it is trained.
@@ -206,6 +253,62 @@ tests:  # granary app test app.yaml
       after: 115d
     - {send: payment, with: {id: try2, customer: u1, card: c1, cents: 900}, expect: {outcome: approve}}
     - {get: card, key: c2, expect: {features: {frauds: 1, inquiries: 0}}}
+  a card is reviewed after a lost and a won dispute of one payment, until both are won:
+    - {send: payment, with: {id: ch_1, customer: ada, card: f, cents: 900}}
+    - {send: withdrawal, with: {data: {object: {id: dp_$n, charge: ch_1, amount: 400}}}, repeat: 2}
+    - send: report
+      with: {type: charge.dispute.closed, data: {object: {id: dp_1, charge: ch_1, reason: fraudulent, status: lost}}}
+    - send: report
+      with: {type: charge.dispute.closed, data: {object: {id: dp_2, charge: ch_1, reason: fraudulent, status: won}}}
+      after: 1d
+    - {send: reinstatement, with: {type: charge.dispute.funds_reinstated, data: {object: {id: dp_2, charge: ch_1, amount: 400}}}}
+    - {send: payment, with: {id: ch_2, customer: ada, card: f, cents: 900}, expect: {rule: second_dispute}}
+    - send: report
+      with: {type: charge.dispute.updated, data: {object: {id: dp_1, charge: ch_1, reason: fraudulent, status: won}}}
+      after: 1d
+    - {send: reinstatement, with: {type: charge.dispute.funds_reinstated, data: {object: {id: dp_1, charge: ch_1, amount: 400}}}}
+    - {send: payment, with: {id: ch_3, customer: ada, card: f, cents: 900}, expect: {outcome: approve}}
+  the end of an inquiry may overtake its start in the same second:
+    - {send: payment, with: {id: ch_1, customer: ada, card: f, cents: 900}}
+    - send: report
+      with: {type: charge.dispute.closed, data: {object: {id: dp_1, charge: ch_1, reason: fraudulent, status: warning_closed}}}
+    - send: report
+      with: {type: charge.dispute.created, data: {object: {id: dp_1, charge: ch_1, reason: fraudulent, status: warning_needs_response}}}
+      after: 0s
+    - {get: card, key: f, after: 5s, expect: {features: {frauds: 0, inquiries: 0}}}
+  an escalation may overtake its inquiry in the same second:
+    - {send: payment, with: {id: ch_1, customer: ada, card: f, cents: 900}}
+    - send: report
+      with: {type: charge.dispute.updated, data: {object: {id: dp_1, charge: ch_1, reason: fraudulent, status: needs_response}}}
+    - send: report
+      with: {type: charge.dispute.created, data: {object: {id: dp_1, charge: ch_1, reason: fraudulent, status: warning_needs_response}}}
+      after: 0s
+    - {get: card, key: f, after: 5s, expect: {features: {frauds: 1, inquiries: 0}}}
+  a win may overtake its dispute in the same second:
+    - {send: payment, with: {id: ch_1, customer: ada, card: f, cents: 900}}
+    - send: report
+      with: {type: charge.dispute.closed, data: {object: {id: dp_1, charge: ch_1, reason: fraudulent, status: won}}}
+    - send: report
+      with: {type: charge.dispute.updated, data: {object: {id: dp_1, charge: ch_1, reason: fraudulent, status: under_review}}}
+      after: 0s
+    - send: report
+      with: {type: charge.dispute.created, data: {object: {id: dp_1, charge: ch_1, reason: fraudulent, status: needs_response}}}
+      after: 0s
+    - {get: card, key: f, after: 5s, expect: {features: {frauds: 0, inquiries: 0}}}
+  the money of several disputes adds up, and an inquiry takes none:
+    - {send: payment, with: {id: ch_1, customer: ada, card: f, cents: 900}}
+    - send: report
+      with: {type: charge.dispute.created, data: {object: {id: dp_3, charge: ch_1, reason: fraudulent, status: warning_needs_response, amount: 900}}}
+    - {get: card, key: f, expect: {features: {withheld: 0}}}
+    - {send: withdrawal, with: {data: {object: {id: dp_1, charge: ch_1, amount: 300}}}, repeat: 2}
+    - {send: withdrawal, with: {data: {object: {id: dp_2, charge: ch_1, amount: 600}}}}
+    - send: report
+      with: {type: charge.dispute.closed, data: {object: {id: dp_3, charge: ch_1, reason: fraudulent, status: warning_closed}}}
+    - {get: card, key: f, expect: {features: {withheld: 900}}}
+    - send: report
+      with: {type: charge.dispute.closed, data: {object: {id: dp_2, charge: ch_1, reason: fraudulent, status: won}}}
+    - {send: reinstatement, with: {type: charge.dispute.funds_reinstated, data: {object: {id: dp_2, charge: ch_1, amount: 600}}}}
+    - {get: card, key: f, expect: {features: {withheld: 300}}}
   a success undoes a failed authentication:
     - {send: payment, with: {id: try1, customer: ada, card: c1, cents: 900}}
     - {send: result, with: {type: payment_intent.payment_failed, data: {object: {id: pi_1, metadata: {attempt: try1}}}}}

@@ -11,7 +11,7 @@ sources:
       has(body.data.previous_attributes.status))
     events:
       charge.succeeded: [charge, update]  # an attempt, and the news of its result
-      charge.failed: [charge, update]
+      charge.failed: [charge, update, failure]
       charge.captured: update
       charge.expired: update
       charge.refunded: update
@@ -42,6 +42,17 @@ events:
     id: id
     time: at
     store: declared  # names and addresses are not stored
+  failure:
+    fields:
+      id: {type: string, from: data.object.id, required: true}
+      at: {type: time, from: data.object.created}
+      customer: {type: string, from: data.object.customer}
+      guest: {type: bool, value: "!has(customer)"}
+      intent: {type: string, from: data.object.payment_intent}
+      card: {type: string, from: data.object.payment_method_details.card.fingerprint}
+    id: id
+    time: at
+    store: declared
   update:
     fields:
       id: string
@@ -71,6 +82,7 @@ events:
       charge: {type: string, from: [data.object.charge, data.object.latest_charge, data.object.id], required: true}
       reason: {type: string, from: [data.object.reason, data.object.cancellation_reason, data.object.fraud_details.user_report]}
       earlier: {type: string, from: [data.previous_attributes.reason, data.previous_attributes.fraud_details.user_report]}
+      dispute: {type: string, from: data.object.id}
       status: {type: string, from: data.object.status}
       inquiry: {type: bool, value: "has(status) && status.startsWith('warning_')"}  # the bank only asks
     id: id
@@ -110,9 +122,12 @@ events:
     id: id
     time: at
     store: declared
+  # Stripe's times are whole seconds, and of equal times the later arrival wins. These timers break such a tie by
+  # repeating a dispute's later status a second later.
+  escalation: {after: report, per: dispute, wait: 1s, where: kind == 'charge.dispute.updated' && !inquiry}
+  ending: {after: report, per: dispute, wait: 1s, where: "status in ['warning_closed', 'won', 'lost']"}
 
 labels:
-  failed: {of: charge, by: update.charge, where: kind == 'charge.failed'}
   stolen:  # the bank or Radar has refused the card as stolen or fraudulent
     of: charge
     by: update.charge
@@ -127,12 +142,16 @@ labels:
   chargeback: {of: charge, by: [withdrawal.charge, reinstatement.charge], amount: [withdrawal.cents, reinstatement.cents]}
   inquiry:  # true until an inquiry about fraud is closed, or becomes a dispute
     of: charge
-    by: report.charge
+    by: [report.charge, escalation.charge, ending.charge]
     where: kind.startsWith('charge.dispute.') && (reason == 'fraudulent' || earlier == 'fraudulent')
     value: "reason == 'fraudulent' && inquiry && status != 'warning_closed'"
-  fraud:  # the README has a table of what sets and clears it
+  won:  # the win has cleared the label fraud, although the payment may have a second dispute
     of: charge
     by: report.charge
+    where: status == 'won' && reason in ['fraudulent', 'unrecognized', 'debit_not_authorized']
+  fraud:  # the README has a table of what sets and clears it
+    of: charge
+    by: [report.charge, ending.charge]
     where: kind.startsWith('radar.') || !inquiry && (reason == 'fraudulent' ||
       reason in ['unrecognized', 'debit_not_authorized'] && status in ['lost', 'won'] ||
       has(earlier) && earlier == 'fraudulent' && !(reason in ['unrecognized', 'debit_not_authorized']))
@@ -146,14 +165,17 @@ entities:
     key: customer
     features:
       cards: {distinct: charge.card, over: 1d}
-      failures: {count: failed, over: 1h}
+      failures: {count: failure, over: 1h}
       stolen: {count: stolen, over: 7d}
   card:
     key: card
     features:
-      failures: {count: failed, over: 1d}
+      failures: {count: failure, over: 1d}
       frauds: {count: fraud}  # a window would miss the dispute of an older payment
       inquiries: {count: inquiry}
+      wins: {count: won}
+      # Only its sign matters, so this may mix currencies. A sum that a rule reads must say so in its where.
+      withheld: {sum: chargeback.amount, where: has(currency)}
   account:  # amounts add up only within a currency
     key: [customer, currency]
     features:
@@ -166,20 +188,27 @@ entities:
     ttl: 2d
     features:
       cards: {distinct: charge.card, over: 1d}
-      failures: {count: failed, over: 1d}
+      failures: {count: failure, over: 1d}
       stolen: {count: stolen, over: 1d}
   crowd:  # all guests together, for a bot that opens a new page for each card
     key: guest
     stale: 1s
     features:
       charges: {count: charge, over: 10m}
-      failures: {count: failed, over: 10m}
+      failures: {count: failure, over: 10m}
+  dispute:  # the key of the timers
+    key: dispute
+    stale: 1s  # so that it owns no events, and they are erased with their payment
+    ttl: 1d
+    features:
+      reports: {count: report, over: 1d, where: kind.startsWith('charge.dispute.')}
 
 decide:
   charge:  # Stripe reports a charge after the fact, so no rule declines
     entity: customer
     rules:
       - {name: known_fraud, when: has(card.frauds) && card.frauds > 0, then: review}
+      - {name: second_dispute, when: has(card.wins) && card.wins > 0 && card.withheld > 0, then: review}
       - {name: open_inquiry, when: has(card.inquiries) && card.inquiries > 0, then: review}
       - {name: card_testing, when: has(customer.cards) && customer.cards >= 3 && customer.failures >= 3, then: review}
       - {name: page_testing, when: has(intent.cards) && intent.cards >= 3 && intent.failures >= 3, then: review}
@@ -288,28 +317,74 @@ tests:  # granary app test app.yaml
       with: {type: charge.dispute.closed, data: {object: {charge: ch_1, reason: fraudulent, status: warning_closed}}}
       after: 120d
     - {get: card, key: f, expect: {features: {frauds: 0, inquiries: 0}}}
+  a card is reviewed after a lost and a won dispute of one payment, until both are won:
+    - {send: charge, with: {data: {object: {id: ch_1, currency: eur, payment_method_details: {card: {fingerprint: f}}}}}}
+    - {send: withdrawal, with: {data: {object: {id: dp_$n, charge: ch_1, amount: 400}}}, repeat: 2}
+    - send: report
+      with: {type: charge.dispute.closed, data: {object: {id: dp_1, charge: ch_1, reason: fraudulent, status: lost}}}
+    - send: report
+      with: {type: charge.dispute.closed, data: {object: {id: dp_2, charge: ch_1, reason: fraudulent, status: won}}}
+      after: 1d
+    - {send: reinstatement, with: {type: charge.dispute.funds_reinstated, data: {object: {id: dp_2, charge: ch_1, amount: 400}}}}
+    - send: charge
+      with: {data: {object: {id: ch_2, currency: usd, payment_method_details: {card: {fingerprint: f}}}}}
+      expect: {rule: second_dispute}
+    - send: report
+      with: {type: charge.dispute.updated, data: {object: {id: dp_1, charge: ch_1, reason: fraudulent, status: won}}}
+      after: 1d
+    - {send: reinstatement, with: {type: charge.dispute.funds_reinstated, data: {object: {id: dp_1, charge: ch_1, amount: 400}}}}
+    - send: charge
+      with: {data: {object: {id: ch_3, payment_method_details: {card: {fingerprint: f}}}}}
+      expect: {outcome: approve}
+  the end of an inquiry may overtake its start in the same second:
+    - {send: charge, with: {data: {object: {id: ch_1, payment_method_details: {card: {fingerprint: f}}}}}}
+    - send: report
+      with: {type: charge.dispute.closed, data: {object: {id: dp_1, charge: ch_1, reason: fraudulent, status: warning_closed}}}
+    - send: report
+      with: {type: charge.dispute.created, data: {object: {id: dp_1, charge: ch_1, reason: fraudulent, status: warning_needs_response}}}
+      after: 0s
+    - {get: card, key: f, after: 5s, expect: {features: {frauds: 0, inquiries: 0}}}
+  an escalation may overtake its inquiry in the same second:
+    - {send: charge, with: {data: {object: {id: ch_1, payment_method_details: {card: {fingerprint: f}}}}}}
+    - send: report
+      with: {type: charge.dispute.updated, data: {object: {id: dp_1, charge: ch_1, reason: fraudulent, status: needs_response}}}
+    - send: report
+      with: {type: charge.dispute.created, data: {object: {id: dp_1, charge: ch_1, reason: fraudulent, status: warning_needs_response}}}
+      after: 0s
+    - {get: card, key: f, after: 5s, expect: {features: {frauds: 1, inquiries: 0}}}
+  a win may overtake its dispute in the same second:
+    - {send: charge, with: {data: {object: {id: ch_1, payment_method_details: {card: {fingerprint: f}}}}}}
+    - send: report
+      with: {type: charge.dispute.closed, data: {object: {id: dp_1, charge: ch_1, reason: fraudulent, status: won}}}
+    - send: report
+      with: {type: charge.dispute.updated, data: {object: {id: dp_1, charge: ch_1, reason: fraudulent, status: under_review}}}
+      after: 0s
+    - send: report
+      with: {type: charge.dispute.created, data: {object: {id: dp_1, charge: ch_1, reason: fraudulent, status: needs_response}}}
+      after: 0s
+    - {get: card, key: f, after: 5s, expect: {features: {frauds: 0, inquiries: 0}}}
   a charge after three failed cards is reviewed:
     - send: charge
       with: {data: {object: {id: ch_$n, customer: eve, payment_method_details: {card: {fingerprint: f$n}}}}}
       repeat: 3
-    - {send: update, with: {type: charge.failed, data: {object: {id: ch_$n}}}, repeat: 3}
+    - {send: failure, with: {data: {object: {id: ch_$n, customer: eve, payment_method_details: {card: {fingerprint: f$n}}}}}, repeat: 3}
     - {send: charge, with: {data: {object: {id: ch_4, customer: eve}}}, expect: {rule: card_testing}}
   a guest who has tried three cards on one page is reviewed:
     - send: charge
       with: {data: {object: {id: ch_$n, payment_intent: pi_1, payment_method_details: {card: {fingerprint: f$n}}}}}
       repeat: 3
-    - {send: update, with: {type: charge.failed, data: {object: {id: ch_$n}}}, repeat: 3}
+    - {send: failure, with: {data: {object: {id: ch_$n, payment_intent: pi_1, payment_method_details: {card: {fingerprint: f$n}}}}}, repeat: 3}
     - {send: charge, with: {data: {object: {id: ch_4, payment_intent: pi_1}}}, expect: {rule: page_testing}}
     - {send: charge, with: {data: {object: {id: ch_5, payment_intent: pi_2}}}, expect: {outcome: approve, failed: []}}
   guests are reviewed while most of their charges fail:
     - {send: charge, with: {data: {object: {id: ch_$n, payment_intent: pi_$n}}}, repeat: 10}
-    - {send: update, with: {type: charge.failed, data: {object: {id: ch_$n}}}, repeat: 10}
+    - {send: failure, with: {data: {object: {id: ch_$n, payment_intent: pi_$n}}}, repeat: 10}
     - {send: charge, with: {data: {object: {id: ch_11}}}, after: 5s, expect: {rule: guest_testing}}
     - {send: charge, with: {data: {object: {id: ch_12, customer: ada}}}, expect: {outcome: approve}}
     - {send: charge, with: {data: {object: {id: ch_13}}}, after: 10m, expect: {outcome: approve}}
   a card that works after five failures is reviewed:
     - {send: charge, with: {data: {object: {id: ch_$n, payment_method_details: {card: {fingerprint: f}}}}}, repeat: 5}
-    - {send: update, with: {type: charge.failed, data: {object: {id: ch_$n}}}, repeat: 5}
+    - {send: failure, with: {data: {object: {id: ch_$n, payment_method_details: {card: {fingerprint: f}}}}}, repeat: 5}
     - send: charge
       with: {data: {object: {id: ch_6, payment_method_details: {card: {fingerprint: f}}}}}
       expect: {rule: many_failures}
