@@ -104,8 +104,9 @@ func TestAppTotalRowWithoutTime(t *testing.T) {
 
 func TestRoundedKeyIsBadInEveryFormat(t *testing.T) {
 	for file, fields := range map[string]string{
-		`{"k":1.23457e15}`: "i: int", `{"k":"1,23457E+15"}`: "i: int", `{"k":1234570000000000}`: "i: int",
-		"k,items\na,5.01235E+12": "items: [string]",
+		`{"k":1.23457e15}`: "i: int", `{"k":"1,23457E+15"}`: "i: int",
+		strings.Repeat(`{"k":1234570000000000}`+"\n", 2): "i: int",
+		"k,items\na,5.01235E+12":                         "items: [string]",
 	} {
 		_, err := readAppEvents(t, fields, file, tabular.Options{})
 		if !strings.Contains(fmt.Sprint(err), "has rounded") {

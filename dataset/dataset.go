@@ -194,7 +194,7 @@ func (s *Set[T]) parseAll(byID *extsort.Sorter, reject func(*tabular.RowError) e
 	for r, err := range s.Table.Rows() {
 		if err != nil {
 			return err
-		} else if r.IsTotal() {
+		} else if r.CheckTotal() {
 			s.TotalRows, s.FirstTotal = s.TotalRows+1, cmp.Or(s.FirstTotal, r.Line)
 			continue
 		}

@@ -52,6 +52,45 @@ func TestTotalRowDoesNotChangeTheApp(t *testing.T) {
 	}
 }
 
+func TestSubtotalsDoNotChangeTheApp(t *testing.T) {
+	row := func(i int) string { return fmt.Sprintf("%d,%s,u%d,2", 100+i, day(i), i/2) }
+	want, _ := draft(t, rows("Order ID,Order Date,user,amount", 12, row), Choices{})
+	got, _ := draft(t, rows("Order ID,Order Date,user,amount", 12, func(i int) string {
+		return row(i) + strings.Repeat(fmt.Sprintf("\n,,u%d Total,4", i/2), i%2)
+	})+",,Grand Total,24\n", Choices{})
+	if got.Source("") != want.Source("") {
+		t.Errorf("got\n%s\nwant\n%s", got.Source(""), want.Source(""))
+	}
+}
+
+func TestEventTimeIsNotPassedOver(t *testing.T) {
+	gaps := cycle("", day(1), day(2), day(3))
+	for _, c := range []struct {
+		name string
+		cell func(int) string
+		want string
+	}{
+		{"Order Date", gaps, `"Order Date" has no time in 5 of 20 rows; fill them in, or skip them with --time`},
+		{"Placed", gaps, `"Placed" has no time in 5 of 20 rows`},
+		{"Order Date", cycle("230105", "230106"), "pass --time-unit"},
+		{"Refund Date", gaps, "<nil>"},
+	} {
+		file := rows(c.name+",Ship Date,user", 20, func(i int) string { return c.cell(i) + "," + day(i+5) + ",ann" })
+		events, err := New(Choices{}).Read(t.Context(), strings.NewReader(file), dataset.Options{})
+		if err == nil {
+			events.Close()
+		}
+		wantText(t, fmt.Sprint(err), c.want)
+	}
+}
+
+func TestChosenKeyMayEndInZeros(t *testing.T) {
+	file := rows("customer,amount", 20, func(i int) string { return fmt.Sprintf("70001%d0000000,2.5", i%7) })
+	_, err := New(Choices{}).Read(t.Context(), strings.NewReader(file), dataset.Options{})
+	wantText(t, fmt.Sprint(err), "--entity")
+	draft(t, file, Choices{Entities: []string{"customer"}})
+}
+
 func TestRowWithAStrayCommaIsNotTheHeader(t *testing.T) {
 	const file = "user,shop,amount\nann,Kiln,2.5\nbob,Kiln, Inc,3.5\nann,Mill,4.5\n"
 	_, err := New(Choices{}).Read(t.Context(), strings.NewReader(file), dataset.Options{})

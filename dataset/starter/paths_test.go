@@ -128,7 +128,6 @@ func TestWarningSaysWhyAColumnIsNotTheTime(t *testing.T) {
 		"pass --time-unit excel": file(func(i int) string { return fmt.Sprint(45000 + i) }),
 		"pass --time-unit s":     file(func(i int) string { return fmt.Sprint(i) }),
 		"is not a date or time":  file(func(int) string { return "soon" }),
-		"is missing in 20":       file(func(i int) string { return strings.Repeat(minute(i), i%2) }),
 	} {
 		d, _ := draft(t, file, Choices{})
 		if !strings.Contains(strings.Join(d.Warnings, "\n"), want) {

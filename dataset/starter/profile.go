@@ -129,7 +129,7 @@ func profile(t *tabular.Table, columns []*column, label *column) error {
 	for r, err := range t.Rows() {
 		if err != nil {
 			return err
-		} else if r.Err != nil || !t.Where.Matches(r) || r.IsTotal() {
+		} else if r.CheckTotal() || r.Err != nil || !t.Where.Matches(r) {
 			bad = cmp.Or(bad, r.Err)
 			continue
 		}

@@ -74,7 +74,10 @@ func (r *Recommender) Read(ctx context.Context, in io.ReaderAt, o dataset.Option
 		}
 	}
 	r.product = r.byField("product")
-	err = r.chooseEvent(o)
+	if taken := r.byField("time"); !taken.chosen {
+		err = r.checkTime(taken, "--map time=")
+	}
+	err = cmp.Or(err, r.chooseEvent(o))
 	if err != nil {
 		return nil, err
 	}

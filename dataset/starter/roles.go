@@ -20,6 +20,8 @@ const (
 	// minKeys tells a key with an unknown name from a category, and maxKeyBytes from free text.
 	minKeys     = 50
 	maxKeyBytes = 80
+	// minDateNumber tells a date such as 260901 from a year or a count.
+	minDateNumber = 10000
 )
 
 // entity is a column whose values have features.
@@ -129,6 +131,9 @@ func (d *Draft) assignRoles(t *tabular.Table) error {
 	}
 	if d.choices.Time == nil && d.time == nil {
 		d.time = d.best(d.timeRank)
+		if err := d.checkTime(d.time, "--time "); err != nil {
+			return err
+		}
 	}
 	if d.choices.Amount == nil {
 		d.amount = d.best(amountRank)
@@ -172,7 +177,8 @@ func (d *Draft) unusable(c *column) string {
 	case c.composite:
 		return "not a single value"
 	case !c.isFew(c.rounded) && (c.endsWith(codeWords) || c.kind() != unknown):
-		d.warn("%q holds %s, so the app leaves it out; export the column as text", excerpt.Of(c.Name), roundedIDs)
+		d.warn("%q holds %s, so the app leaves it out; export the column as text, or if its ids really end in zeros, "+
+			"name it with --id, --entity or --type", excerpt.Of(c.Name), roundedIDs)
 		return roundedIDs
 	case c.namesOutcome() && d.label == nil:
 		return "named like an outcome; --label learns one"
@@ -228,18 +234,13 @@ func (d *Draft) timeRank(c *column) float64 {
 		return other.typ == typeTime && other.complete() && !other.hasWord(otherTimeWords) &&
 			other.meanTime() > c.meanTime()+maxAge
 	}
-	rank := 1.0
 	switch {
 	case c.typ != typeTime || !c.isFew(c.missing.rows):
 		return 0
 	case c.isUsual("time"):
 		return 1e3 + float64(c.distinct())
-	case c.hasWord(otherTimeWords):
-	case c.hasWord(eventWords):
-		rank += 8
-	default:
-		rank += 4
 	}
+	rank := float64(1 + 4*timeNameRank(c))
 	if !slices.ContainsFunc(d.columns, isLater) {
 		rank += 2
 	}
@@ -247,6 +248,40 @@ func (d *Draft) timeRank(c *column) float64 {
 		rank++
 	}
 	return rank
+}
+
+// timeNameRank says how much a name is like that of the event time. It is 0 for a later step.
+func timeNameRank(c *column) int {
+	switch {
+	case c.isUsual("time"):
+		return 3
+	case c.hasWord(otherTimeWords):
+		return 0
+	case c.hasWord(eventWords):
+		return 2
+	}
+	return 1
+}
+
+// checkTime refuses to pass over a column with a better name than the one taken, which may be nil, because it has gaps
+// or needs a flag. All events would get a wrong time.
+func (d *Draft) checkTime(taken *column, flag string) error {
+	for _, c := range d.columns {
+		if c.chosen || c.omitted != "" || timeNameRank(c) == 0 || taken != nil && timeNameRank(c) <= timeNameRank(taken) {
+			continue
+		}
+		name, times := excerpt.Of(c.Name), c.present.rows-c.notTime
+		isDate := c.hasWord([]string{"date", "datetime", "created", "timestamp"}) || c.endsWith([]string{"at"})
+		switch {
+		case times > 0 && (c.typ == typeTime || isDate) && (taken != nil || timeNameRank(c) > 1):
+			return fmt.Errorf("%q has no time in %d of %d rows; fill them in, or skip them with %s%s --rejects FILE, or "+
+				"choose another column with %[4]sCOLUMN", name, c.missing.rows+c.notTime, c.missing.rows+c.present.rows,
+				flag, tabular.Quote(c.Name))
+		case times == 0 && isDate && c.fits(c.notNumber) && c.span().low >= minDateNumber:
+			return fmt.Errorf("%w; or choose another column with %sCOLUMN", c.timeProblem, flag)
+		}
+	}
+	return nil
 }
 
 func amountRank(c *column) float64 {

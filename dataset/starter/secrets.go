@@ -91,8 +91,8 @@ func (d *Draft) checkCardKey() error {
 	if i < 0 || len(d.entities) > 0 && (d.entities[0].chosen || d.entities[0].kind() <= instrument) {
 		return nil
 	} else if d.columns[i].omitted == roundedIDs {
-		return fmt.Errorf("%q holds %s; export the column as text, or choose a key with --entity COLUMN",
-			excerpt.Of(d.columns[i].Name), roundedIDs)
+		return fmt.Errorf("%q holds %s; export the column as text, or choose a key with --entity COLUMN, which may be "+
+			"this one if its ids really end in zeros", excerpt.Of(d.columns[i].Name), roundedIDs)
 	}
 	return fmt.Errorf("%q holds card numbers, which an app would store unmasked, and no other column is named like a "+
 		"card or customer; export your payment provider's card fingerprint instead, or choose a key with --entity COLUMN",

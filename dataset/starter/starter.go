@@ -151,7 +151,8 @@ func (d *Draft) schema(source, event string) (*dataset.AppSchema, error) {
 func (d *Draft) mapColumns(t *tabular.Table, schema *dataset.AppSchema) {
 	for _, c := range d.declared() {
 		nestedLabel := c == d.label && len(t.Path(c.Column)) > 1 // an import does not search as deep
-		if found := schema.Column(t, c.Field); found == nil || !found.Is(c.Column) || nestedLabel {
+		exact := c.chosen && c.rounded > 0                       // an import trusts the zeros of a mapped column
+		if found := schema.Column(t, c.Field); found == nil || !found.Is(c.Column) || nestedLabel || exact {
 			d.Map[c.Field] = c.Name
 		}
 	}

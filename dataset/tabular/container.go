@@ -24,6 +24,8 @@ const (
 	maxExpansion  = 200
 	// maxTrials limits the sheets or files that are opened to find the one with the rows.
 	maxTrials = 64
+	// minTableRows tells a table from notes.
+	minTableRows = 10
 )
 
 const gzipMagic, zipMagic, parquetMagic = "\x1f\x8b", "PK\x03\x04", "PAR1\x15"
@@ -230,6 +232,7 @@ func (t Table) choose(flag, wanted string, names []string, open func(Table, stri
 	}
 	var found *Table
 	var readable []string
+	var tables []*Table
 	failure := errEmpty
 	for _, name := range trials {
 		part := t
@@ -239,14 +242,20 @@ func (t Table) choose(flag, wanted string, names []string, open func(Table, stri
 		opened, err := open(part, name)
 		switch {
 		case err == nil && (found == nil || opened.breadth() > found.breadth()):
-			found, readable = opened, []string{name}
+			found, readable, tables = opened, []string{name}, []*Table{opened}
 		case err == nil && opened.breadth() == found.breadth():
-			readable = append(readable, name)
+			readable, tables = append(readable, name), append(tables, opened)
 		case err == nil:
 		case errors.Is(err, errUnreadable), errors.Is(err, errExpands), t.ctx.Err() != nil:
 			return nil, fmt.Errorf("%q: %w", excerpt.Of(name), err)
 		case errors.Is(failure, errEmpty):
 			failure = fmt.Errorf("%q: %w", excerpt.Of(name), err)
+		}
+	}
+	if len(tables) > 1 && len(t.fields) == 0 {
+		tables = slices.DeleteFunc(tables, (*Table).mayBeNotes)
+		if len(tables) == 1 && tables[0].hasRows(minTableRows) {
+			return tables[0], nil
 		}
 	}
 	switch {
@@ -269,6 +278,19 @@ func (t *Table) breadth() (n int) {
 		}
 	}
 	return min(n, 2)
+}
+
+// mayBeNotes reports whether a table is as small as a list of names and values, such as "Period, Q4".
+func (t *Table) mayBeNotes() bool { return len(t.Header) <= 2 && !t.hasRows(minTableRows) }
+
+func (t *Table) hasRows(n int) bool {
+	for range t.Rows() {
+		n--
+		if n == 0 {
+			break
+		}
+	}
+	return n == 0
 }
 
 // matchPart prefers the exact name, and otherwise ignores case and directories.

@@ -8,12 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/granary-dev/granary/internal/excerpt"
 	"github.com/granary-dev/granary/internal/lazyregexp"
 )
-
-// Spaces is the delimiter of columns that are aligned with any number of spaces.
-const Spaces = "spaces"
 
 var (
 	errOpenQuote  = errors.New("a quote is not closed")
@@ -32,6 +28,10 @@ var (
 type splitter struct {
 	delimiter          string
 	aligned, backslash bool
+	// starts has the positions of the columns, if a rule gives them.
+	starts []int
+	// quoted has the indexes of the latest row's cells that were in quotes.
+	quoted []int
 	// more returns the next line, after the line break before it, for a quoted cell that continues there.
 	more func() (string, bool)
 	size int
@@ -41,13 +41,16 @@ func (t *Table) newSplitter(delimiter string, more func() (string, bool)) splitt
 	s := splitter{delimiter: delimiter, aligned: delimiter == Spaces, more: more}
 	s.backslash = t.options.Escape == "backslash"
 	if s.aligned {
-		s.delimiter = " "
+		s.delimiter, s.starts = t.alignment.gap, t.alignment.starts
 	}
 	return s
 }
 
 func (s *splitter) split(cells []string, text string) ([]string, error) {
-	s.size = len(text)
+	s.size, s.quoted = len(text), s.quoted[:0]
+	if s.starts != nil {
+		return cutAt(cells, text, s.starts)
+	}
 	for found := true; found; {
 		if len(cells) == maxColumns {
 			return cells, errTooWide
@@ -61,6 +64,7 @@ func (s *splitter) split(cells []string, text string) ([]string, error) {
 			if cell, text, err = s.unquote(quoted); err != nil {
 				return cells, err
 			}
+			s.quoted = append(s.quoted, len(cells))
 			var extra string
 			if extra, text, found = strings.Cut(text, s.delimiter); strings.TrimSpace(extra) != "" {
 				return append(cells, cell+`"`+extra, text), errAfterQuote
@@ -131,8 +135,7 @@ func (t *Table) findHeader(head []string) error {
 		}
 	}
 	if t.looksAligned(head) {
-		return fmt.Errorf("line %d has only one column, %q; if spaces separate the columns, pass --delimiter %s",
-			t.headerLine, excerpt.Of(t.Header[0]), Spaces)
+		return errors.New("found no delimiter in most lines; if spaces separate the columns, pass --delimiter " + Spaces)
 	}
 	if len(t.options.Columns) > 0 {
 		t.Header, t.headerLine = t.options.Columns, 0
@@ -140,20 +143,6 @@ func (t *Table) findHeader(head []string) error {
 		return fmt.Errorf("line %d has %w", tooWide, errTooWide)
 	}
 	return nil
-}
-
-// looksAligned reports whether the header is one unknown column, and a later line has a word for each expected column.
-func (t *Table) looksAligned(head []string) bool {
-	if t.options.Delimiter != "" || len(t.Header) != 1 {
-		return false
-	}
-	columns := len(t.options.Columns)
-	if columns == 0 && t.scoreHeader(t.Header)[0] == 0 {
-		columns = len(strings.Fields(t.Header[0]))
-	}
-	return columns > 1 && slices.ContainsFunc(head[t.headerLine:], func(line string) bool {
-		return len(strings.Fields(line)) == columns
-	})
 }
 
 var completeHeader = []int{math.MaxInt}
@@ -195,12 +184,13 @@ func (t *Table) delimitedRows(text source, yield func(*Row) bool) error {
 	r := &Row{table: t}
 	firstWidth := 0
 	for text, ok := l.next(); ok; text, ok = l.next() {
-		if l.line <= t.headerLine {
+		if l.line <= t.headerLine || s.aligned && decoration.MatchString(text) {
 			continue
 		}
 		var err error
 		r.Line, r.Err = l.line, nil
 		r.Cells, err = s.split(r.Cells[:0], text)
+		r.quoted = s.quoted
 		switch {
 		case err != nil && l.line > r.Line: // the start of the next row is unknown
 			return cmp.Or(l.err, fmt.Errorf("line %d: %w", r.Line, errOpenQuote))
@@ -280,6 +270,8 @@ func (r *Row) checkWidth(firstWidth int) {
 	header, n := r.table.Header, len(r.Cells)
 	var hint string
 	switch {
+	case n != len(header) && r.table.delimiter == Spaces:
+		hint = `spaces do not show where its cells end; put quotes around empty cells and those with spaces, or export CSV`
 	case n < len(trimEmpty(header)):
 		hint = "add the missing cells, or delete the line if it is not data"
 	case n > len(header) && (n != firstWidth || len(trimEmpty(r.Cells)) > len(header)):

@@ -18,7 +18,7 @@ import (
 const headLines = 100
 
 var errNotText = errors.New("the file is not CSV, JSON, xlsx or Parquet; extract it, or save it in one of these " +
-	"formats; for UTF-16 without a byte order mark, pass --encoding utf-16le")
+	"formats; for UTF-16 without a byte order mark, pass --encoding utf-16le or utf-16be")
 
 // openText opens delimited text, JSON, RSS or Atom.
 func (t Table) openText(text source) (*Table, error) {
@@ -48,7 +48,11 @@ func (t Table) openText(text source) (*Table, error) {
 	} else if firstLine(head) == "" {
 		return nil, errEmpty
 	}
-	if err := t.findHeader(head); err != nil {
+	find := t.findHeader
+	if t.options.Delimiter == Spaces {
+		find = t.findAlignment
+	}
+	if err := find(head); err != nil {
 		return nil, err
 	}
 	t.read = func(yield func(*Row) bool) error { return t.delimitedRows(text, yield) }

@@ -38,6 +38,7 @@ type Row struct {
 
 	table  *Table
 	typed  []bool   // values that the format marks as other than text
+	quoted []int    // indexes of the cells that delimited text has in quotes
 	object []byte   // the text of a JSON row
 	raw    [][]byte // the text of its members
 	// values has those of each leaf of a Parquet row.
@@ -176,8 +177,11 @@ func (r *Row) ID(c *Column, maxBytes int) string {
 		r.Fail(c, "is a spreadsheet error")
 	case r.isComposite(c):
 		r.failComposite(c)
-	case r.IsRounded(c):
+	case r.hasLostDigits(c):
 		r.Fail(c, "is an id that a spreadsheet has rounded; export the column as text")
+	case r.endsInZeros(c):
+		r.Fail(c, "looks like an id that a spreadsheet has rounded; export the column as text, or if it is exact, "+
+			"pass --map %s", Quote(c.Field+"="+c.Name))
 	case strings.ContainsAny(id, ",.\u00a0\u202f") && groupedID.MatchString(id):
 		r.Fail(c, "is an id to which a spreadsheet has added thousands separators; export the column as text")
 	}

@@ -85,6 +85,7 @@ type Table struct {
 	// read makes one pass over the rows.
 	read       func(yield func(*Row) bool) error
 	delimiter  string // empty for other formats than delimited text
+	alignment  alignment
 	headerLine int
 	isJSON     bool
 	isXML      bool

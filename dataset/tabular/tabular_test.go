@@ -80,6 +80,8 @@ func TestLayouts(t *testing.T) {
 		check(t, file, Options{}, asID, "!"+want)
 	}
 	check(t, little[2:], Options{}, asID, "!--encoding utf-16le")
+	check(t, big[2:], Options{}, asID, "!or utf-16be")
+	check(t, big[2:], Options{Encoding: "utf-16be"}, asID, "007|é")
 	check(t, little[2:], Options{Encoding: "utf-16le"}, asID, "007|é")
 	check(t, "k,v\n1,\x81\x7f", Options{Encoding: "shift_jis"}, asID, "!invalid bytes")
 	check(t, little+"3\x00,\x00\x3d\xd8", Options{}, asID, "!invalid bytes")
@@ -109,6 +111,34 @@ func TestAlignedColumns(t *testing.T) {
 	check(t, "k v\n1 a b", Options{Delimiter: Spaces}, asID, "!line 2: the header has 2 columns")
 	named := Options{Map: map[string]string{"v": "Full name"}, Set: map[string]string{"k": "1"}}
 	check(t, "Full name\nAda King", named, asID, "Ada King")
+}
+
+func TestAlignedCellsWithSpaces(t *testing.T) {
+	const (
+		wide  = "Row no  k  v\n1       a  Ada King\n2       b  Kiln, Inc\n3       c  Mill\n"
+		ruled = "Row no v        k\n------ -------- --\n     1 Zoë King a\n       A  B     b\n     3 Mill\n"
+	)
+	for file, want := range map[string]string{
+		wide:                              "Ada King|Kiln, Inc|Mill",
+		wide + "4          Ada King\n":    "!line 5: the header has 3 columns and this row has 2; spaces do not show",
+		ruled + "\n(3 rows affected)\n":   "Zoë King|A  B|Mill",
+		ruled + "     4 Ada Lovelace d\n": "!line 6: the cells do not line up",
+		"v k\n- ---\nann 1\nbob 2\n":      "ann|bob",
+		"note k v\na    1 x\nb    2 y\n":  "x|y",
+	} {
+		check(t, file, Options{Delimiter: Spaces}, asID, want)
+	}
+	check(t, wide, Options{}, asID, "!pass --delimiter spaces")
+}
+
+func FuzzAligned(f *testing.F) {
+	f.Add("k v\n- --\né a\n\xff  \"b")
+	f.Fuzz(func(t *testing.T, file string) {
+		table, err := Open(t.Context(), strings.NewReader(file), nil, Options{Delimiter: Spaces})
+		if err == nil {
+			table.hasRows(len(file))
+		}
+	})
 }
 
 func TestLineBreaksInCells(t *testing.T) {

@@ -6,14 +6,24 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode"
 
 	"github.com/granary-dev/granary/internal/lazyregexp"
 )
 
-var totalLabel = lazyregexp.MustCompile(`(?i)^((grand |sub-?)?totals?|sum|summe|gesamt)( ?[:(].*)?$`)
+var (
+	totalLabel = lazyregexp.MustCompile(`(?i)^((grand |sub-?)?totals?|sum|summe|gesamt)( ?[:(].*)?$`)
+	totalWord  = lazyregexp.MustCompile(`(?i)\b(sub)?totals?\b`)
+)
 
-// minAddends is the number of values whose sum a real row does not equal by chance.
-const minAddends = 5
+const (
+	// minAddends is the number of values whose sums real rows do not equal by chance.
+	minAddends = 5
+	// maxTotalTexts allows for a label and the names of two groups.
+	maxTotalTexts = 3
+	// maxShapes bounds the memory for a file with many patterns of empty cells.
+	maxShapes = 4096
+)
 
 // IsTotalLabel reports whether a text is like "Total" or "Total: 3 cards".
 func IsTotalLabel(text string) bool {
@@ -31,11 +41,26 @@ func IsTotalLabel(text string) bool {
 // HasTotalLabel reports whether a cell is a word such as "Total".
 func (r *Row) HasTotalLabel() bool { return slices.ContainsFunc(r.Cells, IsTotalLabel) }
 
-// IsTotal reports whether a row of a sheet or of delimited text is beyond doubt a total or subtotal. A label does not
-// suffice, because a shop can be named Total. The row has at most one text, and its numbers add up or count the rows
-// above. It also has a label and lacks a value that all those rows have, or else it is the last row, has one of these
-// two signs, and adds up many values.
-func (r *Row) IsTotal() bool { return r.mayBeTotal() && r.table.totals()[r.Line].certain }
+// mentionsTotal also accepts "Acme Total".
+func mentionsTotal(text string) bool {
+	return IsTotalLabel(text) ||
+		(strings.Contains(text, "otal") || strings.Contains(text, "OTAL")) && totalWord.MatchString(text)
+}
+
+// CheckTotal reports whether a row of a sheet or of delimited text is beyond doubt a total or subtotal: its numbers add
+// up the rows above, and it lacks a cell that they all have. A label does not suffice, because a shop can be named
+// Total. It marks a doubtful row as bad.
+func (r *Row) CheckTotal() (isTotal bool) {
+	if r.table.totalRows == nil && !r.mayBeTotal() {
+		return false
+	}
+	verdict := r.table.totals()[r.Line].verdict
+	if verdict == doubtfulTotal && r.Err == nil && r.table.Where.Matches(r) {
+		r.Err = &RowError{Line: r.Line, Problem: "this looks like a total row; delete it, or if it is real, " +
+			"import it from a file of its own"}
+	}
+	return verdict == certainTotal
+}
 
 // IsLabelledSum reports whether a row has a total's label, and in a column the sum of the rows above. A nil column
 // stands for any.
@@ -49,29 +74,61 @@ func (r *Row) mayBeTotal() bool {
 	if t := r.table; t.paths != nil || t.isXML || t.Feed != nil {
 		return false
 	}
-	empty := 0
-	for _, cell := range r.Cells {
-		if cell == "" {
-			empty++
-		}
-	}
-	if 2*empty < len(r.Cells)-1 && !r.HasTotalLabel() {
+	if !slices.ContainsFunc(r.Cells, func(cell string) bool { return cell == "" || mentionsTotal(cell) }) {
 		return false
 	}
 	texts := 0
-	for i := 0; i < len(r.Cells) && texts < 2; i++ {
-		if r.Cells[i] != "" && !IsNumber(r.Cells[i]) {
+	for i := 0; i < len(r.Cells) && texts <= maxTotalTexts; i++ {
+		if isText(r.Cells[i]) {
 			texts++
 		}
 	}
-	return texts < 2
+	return texts <= maxTotalTexts
 }
+
+func isText(cell string) bool {
+	_, _, isNumber := readings(cell)
+	return cell != "" && !isNumber
+}
+
+type verdict int
+
+const (
+	realRow verdict = iota
+	doubtfulTotal
+	certainTotal
+)
 
 // total describes a row that may be one.
 type total struct {
-	// sums has the indexes of the cells that add up the rows above.
-	sums    []int
-	certain bool
+	match
+	labelled bool
+	// shape is nil for a row that does not end a group.
+	shape   *shape
+	verdict verdict
+}
+
+// shape is what the rows with the same empty cells have shown. One row can equal a sum by chance, above all the sum of
+// a single row, but the subtotals of a file look alike and vouch for each other.
+type shape struct {
+	// groups counts those that end a group, and addends the values that they add up in groups of several.
+	groups, addends int
+	// ordinary means that one of them is a real row.
+	ordinary bool
+}
+
+// judge needs the shapes of the whole file.
+func (t total) judge(isLast bool) verdict {
+	switch {
+	case t.shape == nil:
+		return realRow
+	case t.explained && t.shape.addends >= minAddends && (t.labelled || !t.shape.ordinary),
+		t.explained && t.addends >= minAddends && isLast:
+		return certainTotal
+	case t.labelled, t.shape.addends >= minAddends, !t.shape.ordinary && (t.addends > 1 || t.shape.groups > 1):
+		return doubtfulTotal
+	}
+	return realRow
 }
 
 // totals returns the rows that may be totals, by line.
@@ -80,40 +137,113 @@ func (t *Table) totals() map[int]total {
 		return t.totalRows
 	}
 	t.totalRows = map[int]total{}
-	all, group := newAdder(len(t.Header)), newAdder(len(t.Header))
-	lastLikely := 0
-	for r, err := range t.Rows() { // errors are left to the main pass
-		if err != nil {
-			return t.totalRows
+	f := totalFinder{shapes: map[string]*shape{}, above: make([]string, len(t.Header))}
+	for i := range f.levels {
+		f.levels[i] = newAdder(len(t.Header))
+	}
+	last := 0
+	for r, err := range t.Rows() {
+		if err != nil { // left to the main pass
+			last = 0
+			break
 		}
-		lastLikely = 0
-		labelled, shaped := r.HasTotalLabel(), r.mayBeTotal()
-		var found total
-		for _, above := range []*adder{all, group} {
-			if !labelled && !shaped {
-				break
-			}
-			sums, addends, explained := above.match(r.Cells)
-			gap := above.hasGap(r.Cells)
-			found.sums = append(found.sums, sums...)
-			found.certain = found.certain || shaped && explained && labelled && gap
-			if shaped && explained && (labelled || gap) && addends >= minAddends {
-				lastLikely = r.Line
-			}
-		}
-		if labelled && found.sums != nil {
+		last = r.Line
+		found := f.examine(r)
+		if found.shape != nil || found.labelled && found.sums != nil {
 			t.totalRows[r.Line] = found
 		}
-		if found.certain {
-			group = newAdder(len(t.Header))
-		} else {
-			addRow(r.Cells, all, group)
+		if found.shape == nil {
+			addRow(r.Cells, f.levels[:]...)
+			copy(f.above, r.Cells)
 		}
 	}
-	if lastLikely > 0 {
-		t.totalRows[lastLikely] = total{t.totalRows[lastLikely].sums, true}
+	for line, found := range t.totalRows {
+		found.verdict = found.judge(line == last)
+		t.totalRows[line] = found
 	}
 	return t.totalRows
+}
+
+// totalFinder is one pass over the rows.
+type totalFinder struct {
+	// levels add up the rows since the latest subtotal, since the latest one of two outer groups, and since the start.
+	levels [4]*adder
+	// above is the latest real row.
+	above  []string
+	shapes map[string]*shape
+	// grouped means that some row has ended a group.
+	grouped bool
+}
+
+// examine compares a row with those above, and starts a new group after one that may be a total.
+func (f *totalFinder) examine(r *Row) (found total) {
+	label, above, shaped := f.label(r.Cells)
+	shaped = shaped && r.mayBeTotal()
+	if !shaped && !r.HasTotalLabel() { // IsLabelledSum takes any shape
+		return found
+	}
+	level := 0
+	found.match = f.levels[0].match(r.Cells)
+	for i := 1; i < len(f.levels) && !found.explained; i++ {
+		m := f.levels[i].match(r.Cells)
+		if m.explained || len(m.sums) > len(found.sums) || f.levels[level].rows == 0 {
+			found.match, level = m, i
+		}
+	}
+	if !shaped {
+		found.labelled = true
+		return found
+	}
+	found.labelled = mentionsTotal(label)
+	namesGroup := strings.HasPrefix(label, above+" ") || strings.HasSuffix(label, " "+above)
+	s := f.shapeOf(r.Cells, found.labelled)
+	switch several := found.addends > 1; { // the first cases prove totals, and the next only end the group
+	case found.explained && found.gap && found.labelled && several:
+		s.addends += minAddends
+	case found.explained && found.leadingGap && several:
+		s.addends += found.addends
+	case found.explained && found.labelled && (several || f.grouped || namesGroup):
+	case found.explained && found.gap && (found.labelled || found.leadingGap || found.addends >= minAddends):
+	case found.leadingGap && (found.labelled || s.addends >= minAddends): // a total that is rounded or has a mean
+	default:
+		s.ordinary = true
+		return found
+	}
+	found.shape, f.grouped = s, true
+	s.groups++
+	for i := range min(level+1, len(f.levels)-1) {
+		f.levels[i] = newAdder(len(f.above))
+	}
+	return found
+}
+
+// label returns the only text that does not repeat the row above, if any, and the cell above it. ok is false if there
+// are several.
+func (f *totalFinder) label(cells []string) (label, above string, ok bool) {
+	for i, cell := range cells[:min(len(cells), len(f.above))] {
+		if cell == f.above[i] || !isText(cell) {
+			continue
+		} else if label != "" {
+			return "", "", false
+		}
+		label, above = cell, f.above[i]
+	}
+	return label, above, true
+}
+
+func (f *totalFinder) shapeOf(cells []string, labelled bool) *shape {
+	key := strconv.AppendBool(nil, labelled)
+	for _, cell := range cells {
+		key = append(key, byte(min(1, len(cell))))
+	}
+	s := f.shapes[string(key)]
+	if s == nil {
+		s = &shape{}
+		if len(f.shapes) < maxShapes {
+			f.shapes[string(key)] = s
+		}
+	}
+	return s
 }
 
 // adder adds up the columns of some rows.
@@ -133,7 +263,9 @@ func newAdder(width int) *adder { return &adder{columns: make([]columnSum, width
 
 // readings returns the value of a cell under each decimal mark, or under the only one that fits.
 func readings(cell string) (point, comma float64, ok bool) {
-	if !strings.ContainsAny(cell, "0123456789") {
+	// Times and most ids are spared the slow parser.
+	isCode := strings.ContainsFunc(cell, unicode.IsLetter) && !strings.ContainsAny(cell, " .,$\u00a0")
+	if isCode || !strings.ContainsAny(cell, "0123456789") || strings.Contains(cell, ":") || strings.Count(cell, "-") > 1 {
 		return 0, 0, false
 	}
 	n := parseNumber(cell)
@@ -159,31 +291,36 @@ func addRow(cells []string, to ...*adder) {
 	}
 }
 
-// match returns the cells that are sums, and the most values that one of them adds up. The row is explained if it has
-// a sum, and no other number than the count of the rows.
-func (a *adder) match(cells []string) (sums []int, addends int, explained bool) {
-	// A total may be shown in cents although its values have more digits.
-	isNear := func(x, sum float64) bool { return math.Abs(x-sum) <= 0.00501+1e-9*math.Abs(x) }
-	explained = true
-	for i, cell := range cells[:min(len(cells), len(a.columns))] {
-		point, comma, isNumber := readings(cell)
-		switch s := a.columns[i]; {
-		case !isNumber:
-		case !isNear(point, s.point) && !isNear(comma, s.comma):
-			explained = explained && point == float64(a.rows)
-		case point != 0:
-			sums, addends = append(sums, i), max(addends, s.addends)
-		}
-	}
-	return sums, addends, explained && sums != nil
+// match is how a row relates to some rows above it.
+type match struct {
+	// sums has the indexes of the cells that add them up, and addends the most values in one of those sums.
+	sums    []int
+	addends int
+	// explained means that it has a sum, and no other number than the count of the rows.
+	explained bool
+	// gap means that it lacks a cell that they all have. A leadingGap precedes a number, unlike most optional cells.
+	gap, leadingGap bool
 }
 
-// hasGap reports whether a row lacks a value that all of the rows have.
-func (a *adder) hasGap(cells []string) bool {
+func (a *adder) match(cells []string) (m match) {
+	// A total may be shown in cents although its values have more digits.
+	isNear := func(x, sum float64) bool { return math.Abs(x-sum) <= 0.00501+1e-9*math.Abs(x) }
+	others := false
 	for i, s := range a.columns {
-		if s.filled == a.rows && (i >= len(cells) || cells[i] == "") {
-			return true
+		if i >= len(cells) || cells[i] == "" {
+			m.gap = m.gap || a.rows > 0 && s.filled == a.rows
+			continue
+		}
+		point, comma, isNumber := readings(cells[i])
+		m.leadingGap = m.leadingGap || m.gap && isNumber
+		switch {
+		case !isNumber:
+		case !isNear(point, s.point) && !isNear(comma, s.comma):
+			others = others || point != float64(a.rows)
+		case point != 0:
+			m.sums, m.addends = append(m.sums, i), max(m.addends, s.addends)
 		}
 	}
-	return false
+	m.explained = m.sums != nil && !others
+	return m
 }

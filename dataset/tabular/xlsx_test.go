@@ -120,6 +120,7 @@ func TestSpellingsOfPartNames(t *testing.T) {
 func TestSheetOfNotesIsSkipped(t *testing.T) {
 	notes, glossary := textRow("Made by finance")+textRow("In euros"), textRow("Column", "Meaning")+textRow("v", "Value")
 	data, wider := textRow("k", "v")+textRow("1", "a"), textRow("k", "v", "w")+textRow("1", "a", "b")
+	long := wider + strings.Repeat(textRow("2", "c", "d"), minTableRows)
 	optional := []Field{{Name: "k", Optional: true}, {Name: "v", Optional: true}, {Name: "w", Optional: true}}
 	for _, c := range []struct {
 		fields []Field
@@ -130,6 +131,8 @@ func TestSheetOfNotesIsSkipped(t *testing.T) {
 		{optional, []string{data, notes, wider}, "--sheet: S1, S3"},
 		{nil, []string{notes, data, notes}, "S2"},
 		{nil, []string{notes, data, wider}, "--sheet: S2, S3"},
+		{nil, []string{glossary, long}, "S2"},
+		{nil, []string{glossary, long, wider}, "--sheet: S1, S2, S3"},
 	} {
 		table, err := Open(t.Context(), strings.NewReader(workbookOf("", c.sheets...)), c.fields, Options{})
 		if err == nil && table.Part != c.want || err != nil && !strings.HasSuffix(err.Error(), " with "+c.want) {
