@@ -22,6 +22,17 @@ test('grains are paged and searched', async ({ page, expectedFailures }) => {
   await expect(page.getByRole('alert')).toContainText('nothing');
 });
 
+test('sample kinds are listed only if they are used or asked for', async ({ page }) => {
+  const kinds = page
+    .getByLabel('Kind')
+    .locator('option')
+    .filter({ hasText: /^(lane|probe|user)$/ });
+  await page.goto('grains');
+  await expect(kinds).toHaveText(['probe', 'user']);
+  await page.goto(url('grains', { kind: 'lane' }));
+  await expect(kinds).toHaveText(['lane', 'probe', 'user']);
+});
+
 test('the slider shows each state and its changes, and a send leads to its delivery and back', async ({ page }) => {
   await page.goto(url('grain', { name: `probe/${markup}` }));
   await expect(panel(page, 'Changes').locator('tbody tr')).toHaveText([

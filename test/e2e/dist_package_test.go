@@ -37,6 +37,12 @@ reinstall() { manage --remove granary; manage --install $deb; }
 fails() { ! "$@"; }
 `
 
+func TestDistPackageRunsTheStory(t *testing.T) {
+	runWithDist(t, packageFunctions+`
+manage --install $deb
+"$root"/scripts/demo-failover.sh "$PWD"/system/usr/bin/granary`)
+}
+
 // TestDistPackage installs the package and runs the unit's command, with its paths moved to the current directory.
 func TestDistPackage(t *testing.T) {
 	runWithDist(t, packageFunctions+`

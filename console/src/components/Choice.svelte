@@ -7,16 +7,19 @@
     name: string;
     value: string;
     options: string[];
+    /** Options that are listed only while they are chosen. */
+    hidden?: string[];
     text?: (option: string) => string;
   }
-  const { label, name, value, options, text = String }: Props = $props();
+  const { label, name, value, options, hidden = [], text = String }: Props = $props();
+  const listed = $derived(options.filter((option) => option === value || !hidden.includes(option)));
   const id = $props.id();
 </script>
 
 <span>
   <label for={id}>{label}</label>
   <select {id} {value} onchange={(e) => go(amend({ [name]: e.currentTarget.value, page: '' }))}>
-    {#each new Set([...options, value]) as option (option)}<option value={option}>{text(option)}</option>{/each}
+    {#each new Set([...listed, value]) as option (option)}<option value={option}>{text(option)}</option>{/each}
   </select>
 </span>
 

@@ -78,6 +78,7 @@ export interface Kind {
   idWindow: string;
   events?: MessageType[];
   queries?: MessageType[];
+  streams?: string[];
 }
 
 export interface Typed {

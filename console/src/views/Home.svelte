@@ -1,8 +1,7 @@
 <!-- @component Opens the outcomes if the caller can read an app that decides, and otherwise the apps or the cluster. -->
 <script lang="ts">
-  import { call } from '../lib/api';
   import { readableApps } from '../lib/apps';
-  import { listKinds } from '../lib/kinds';
+  import { hasGrains, listKinds } from '../lib/kinds';
   import { may } from '../lib/roles';
   import { go } from '../lib/router';
 
@@ -12,8 +11,7 @@
   /** Reports whether no kind but Granary's helpers has a grain, so that the next step is an app. */
   async function isUnused(signal: AbortSignal) {
     const kinds = (await listKinds(signal)).filter(({ name }) => !name.startsWith('granary.'));
-    const list = (kind: string) => call<{ grains?: unknown[] }>('GrainService/List', { kind, pageSize: 1 }, signal);
-    return (await Promise.all(kinds.map(({ name }) => list(name)))).every(({ grains }) => !grains?.length);
+    return !(await Promise.all(kinds.map(({ name }) => hasGrains(name, signal)))).includes(true);
   }
 
   async function choose() {

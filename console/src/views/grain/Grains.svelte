@@ -11,7 +11,7 @@
   import { belongsToApps } from '../../lib/apps';
   import { integer, sentence } from '../../lib/format';
   import { typedKey } from '../../lib/keys';
-  import { appNames, getKinds, splitGrain } from '../../lib/kinds';
+  import { appNames, getKinds, splitGrain, unusedSamples } from '../../lib/kinds';
   import type { Int64, Paged } from '../../lib/messages';
   import { Resource } from '../../lib/resource.svelte';
   import { mayReadGrains, mayReadSomeOf, maySendTo, ownApps } from '../../lib/roles';
@@ -20,6 +20,7 @@
   type Page = Paged & { grains?: { grain: string; seq: Int64; time: string }[] };
 
   const kinds = getKinds();
+  const unused = new Resource(unusedSamples);
   const apps = new Resource(appNames);
   const names = $derived(kinds.value?.map((k) => k.name).filter((k) => mayReadSomeOf(k) || maySendTo(k)) ?? []);
   const chosen = $derived(param('kind') || names[0]);
@@ -53,7 +54,7 @@
   {#snippet children(all)}
     {#if kind}
       <form class="row" role="search" onsubmit={open}>
-        <Choice label="Kind" name="kind" value={kind} options={names} />
+        <Choice label="Kind" name="kind" value={kind} options={names} hidden={unused.value} />
         {#if belongsToApps(chosen) && apps.value?.length}
           <Choice
             label="App"

@@ -10,7 +10,7 @@
   import { ApiError, call } from '../../lib/api';
   import { belongsToApps } from '../../lib/apps';
   import { showKey } from '../../lib/keys';
-  import { appNames, getKinds } from '../../lib/kinds';
+  import { appNames, getKinds, unusedSamples } from '../../lib/kinds';
   import type { Result } from '../../lib/messages';
   import { Action, Resource } from '../../lib/resource.svelte';
   import { mayReadSomeOf, mayReadSomeStream } from '../../lib/roles';
@@ -20,6 +20,7 @@
   import Retried from './Retried.svelte';
 
   const kinds = getKinds();
+  const unused = new Resource(unusedSamples);
   const apps = new Resource(appNames);
   const kind = $derived(param('kind'));
   const app = $derived(kind && !belongsToApps(kind) ? '' : param('app'));
@@ -58,7 +59,14 @@
 
 <h1>Dead letters</h1>
 <div class="row">
-  <Choice label="Kind" name="kind" value={kind} options={['', ...(readable ?? [])]} text={orAll} />
+  <Choice
+    label="Kind"
+    name="kind"
+    value={kind}
+    options={['', ...(readable ?? [])]}
+    hidden={unused.value}
+    text={orAll}
+  />
   {#if app || (apps.value?.length && (!kind || belongsToApps(kind)))}
     <Choice label="App" name="app" value={app} options={['', ...(apps.value ?? [])]} text={orAll} />
   {/if}

@@ -4,7 +4,7 @@
   import Load from '../../components/Load.svelte';
   import { call } from '../../lib/api';
   import { typedKey } from '../../lib/keys';
-  import { appNames } from '../../lib/kinds';
+  import { appNames, unusedSamples } from '../../lib/kinds';
   import { Resource } from '../../lib/resource.svelte';
   import { mayReadStream } from '../../lib/roles';
   import { param } from '../../lib/router';
@@ -24,6 +24,7 @@
       .filter(mayReadStream)
       .sort();
   });
+  const unused = new Resource(unusedSamples);
   const usual = (name: string) => name === 'fraud.alerts' || name.startsWith('app.decisions/');
   const name = $derived(param('stream') || (names.value?.findLast(usual) ?? names.value?.at(0)));
   const prefix = $derived(typedKey(param('prefix')));
@@ -34,7 +35,7 @@
   {#snippet children(options)}
     {#if name}
       <div class="row">
-        <Choice label="Stream or topic" name="stream" value={name} {options} />
+        <Choice label="Stream or topic" name="stream" value={name} {options} hidden={unused.value} />
         <Filter label="Key prefix" name="prefix" placeholder="Any" />
       </div>
       {#key `${name} ${prefix}`}<Messages {name} {prefix} />{/key}
