@@ -189,7 +189,8 @@ func (w *work) checkEvents() {
 func (w *work) checkLabels() {
 	for _, label := range w.feed.spec.Labels {
 		for _, source := range label.Sources {
-			if w.Events[source.Event] == 0 {
+			// The cluster makes the events of timers, and checkEvents finds their rows.
+			if w.Events[source.Event] == 0 && spec.Find(w.feed.spec.Events, source.Event).GetTimer() == nil {
 				w.Errorf("no %s event gave the label %s", source.Event, label.Name)
 			}
 		}
