@@ -37,8 +37,6 @@ func TestGoAPI(t *testing.T) {
 	for change := range strings.Lines(run(t, root, apidiff, "-m", "-incompatible", before, after)) {
 		if change = strings.TrimSpace(change); shown.isBrokenBy(change) {
 			t.Errorf("the manual of %s shows this name, so keep it compatible: %s", previous.commit, change)
-		} else {
-			t.Log("not in the manual:", change)
 		}
 	}
 }
@@ -98,6 +96,8 @@ var (
 	// These match the lines of apidiff. A name of the root package has no path.
 	removedPackage = regexp.MustCompile(`^- package ` + regexp.QuoteMeta(module) + `(\S*): removed$`)
 	changedName    = regexp.MustCompile(`^- (?:\.(/[\w/]+)\.)?(.+?)(?:, method set of .+?)?: (.*)$`)
+	// apidiff prints three more lines if it has two messages for one name, and also lists that name as usual.
+	secondMessage  = regexp.MustCompile(`^(! second, different message|first: |second: )`)
 	typeParameters = regexp.MustCompile(`\[.*\]`)
 )
 
@@ -109,7 +109,7 @@ func (m manual) isBrokenBy(change string) bool {
 	}
 	match := changedName.FindStringSubmatch(change)
 	if match == nil {
-		return true // a new output format must not turn the check off
+		return !secondMessage.MatchString(change) // a new output format must not turn the check off
 	}
 	path, what := match[1], match[3]
 	if !shownPackage.MatchString(path) {
@@ -149,6 +149,7 @@ func TestManualLimitsTheAPI(t *testing.T) {
 		"- package " + module + "/proto/granary/v1: removed":     true,
 		"- package " + module + "/grains/portable: removed":      true,
 		"- package " + module + "/loadtest/rows: removed":        false,
+		"second: changed from int to float64":                    false,
 		"a line in an unknown format":                            true,
 	} {
 		if shown.isBrokenBy(change) != want {
