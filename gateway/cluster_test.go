@@ -117,11 +117,15 @@ func TestClusterStatus(t *testing.T) {
 func TestDrainNode(t *testing.T) {
 	n, cluster := startTown(t)
 	draining := func(changed bool) *granaryv1.DrainNodeResponse {
+		voter := &granaryv1.Warning{Condition: "low_fault_tolerance", NodeId: 2,
+			Message: "without node 2, each shard has one voter: a node's shards are unavailable while it is down, " +
+				"and the loss of its disk can lose acknowledged events",
+			Remedy: "add a node, or run granary node drain id:2 --cancel"}
 		warning := &granaryv1.Warning{Condition: "zone_majority", NodeId: 2,
 			Message: "without node 2, the loss of zone z can stop writes",
 			Remedy:  "add a node in another zone, or run granary node drain id:2 --cancel"}
 		return &granaryv1.DrainNodeResponse{Node: 2, Name: "n2", State: granaryv1.DrainState_DRAIN_STATE_UNDER_WAY,
-			Replicas: 200, Leaders: 1, Changed: changed, Warnings: []*granaryv1.Warning{warning}}
+			Replicas: 200, Leaders: 1, Changed: changed, Warnings: []*granaryv1.Warning{voter, warning}}
 	}
 	for _, test := range []struct {
 		req    *granaryv1.DrainNodeRequest

@@ -94,7 +94,7 @@ on exit, acknowledged and messages.`,
 	}
 	f := cmd.Flags()
 	f.IntVar(&d.nodes, "nodes", 1, "`number` of nodes")
-	f.StringVar(&d.listen, "listen", "", "loopback API `address` of the first node (default: a free port)")
+	f.StringVar(&d.listen, "listen", "", "loopback `HOST:PORT` of the first node's API (default: a free port)")
 	f.Float64Var(&d.rate, "rate", 200, "event `rate` per second; 0 for an empty cluster without traffic")
 	f.DurationVar(&d.run, "for", 0, "how long to run (default: until Ctrl-C)")
 	f.BoolVar(&d.keep, "keep", false, "keep the nodes' data, configuration and logs")

@@ -143,6 +143,7 @@ func drawRead(t *rapid.T) *actors.Read {
 		r.Get = &actors.Get{}
 		one(r.Get)
 		r.Get.Kind, r.Get.State, r.Get.Seq, r.Get.Position, r.Get.Time = drawKind(t), nil, 0, entry.Position{}, 0
+		r.Get.Load = actors.Load{}
 	case 1:
 		r.History = &actors.History{}
 		one(r.History)

@@ -1,10 +1,11 @@
 # Prints 120 days of synthetic attempts that end at the Unix time now. Thieves open new accounts, spend more, and often
 # share devices. The banks refuse a third of their cards, and the other frauds are disputed after 5 to 15 days.
-# It writes those disputes to disputes.csv.
+# It writes those disputes to disputes.csv. The last three labels are empty: there is no inquiry and no win, without
+# which the disputed money affects no decision.
 function random(n) { seed = seed * 16807 % 2147483647; return seed % n }
 BEGIN {
 	seed = 1
-	print "id,at,customer,card,device,cents,currency,card_country,shipping_country,failed,stolen"
+	print "id,at,customer,card,device,cents,currency,card_country,shipping_country,failed,stolen,inquiry,won,disputed"
 	print "id,time,value" >"disputes.csv"
 	for (i = 0; i < 3000; i++) {
 		age = (3000 - i) * 3456
@@ -19,7 +20,7 @@ BEGIN {
 		delay = (5 + i % 11) * 86400
 		if (thief && !failed && age > delay)
 			printf "p%d,%d,true\n", i, now - age + delay >"disputes.csv"
-		printf "p%d,%d,u%d,c%d,%s,%d,eur,%s,DE,%s,%s\n", i, now - age, who, card, device, cents, country,
+		printf "p%d,%d,u%d,c%d,%s,%d,eur,%s,DE,%s,%s,,,\n", i, now - age, who, card, device, cents, country,
 			failed, stolen
 	}
 }
