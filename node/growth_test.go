@@ -124,7 +124,7 @@ func TestDeadVoterOfTwoLeadsNothing(t *testing.T) {
 	leader, _, _ := c.procs[0].node.dir.LeaderTerm(1)
 	victim := int(leader - 1)
 	c.kill(victim)
-	c.told(0, "degraded", "no leader")
+	c.told(0, "is down")
 	if s := c.status(1 - victim); s.GetShardsLed() == s.GetShards() {
 		t.Errorf("every shard has a leader: %s", s.GetSentence())
 	}

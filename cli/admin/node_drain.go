@@ -28,7 +28,7 @@ node cannot be drained.
 
 The drain runs in the background; repeat the command to see its progress. It warns if the remaining nodes
 would tolerate fewer failures, or not survive the loss of a zone. With two nodes, each shard has one voter, so the
-loss of either node stops half of the shards.
+loss of either node stops the shards that it leads.
 
 JSON output: node, name, state (under_way, over, left, or none after --cancel), replicas, leaders, changed,
 warnings.`,

@@ -188,6 +188,9 @@ func shardNote(s *granaryv1.Shard) string {
 	if s.GetUnavailable() != "" {
 		all = append(all, "unavailable: "+s.GetUnavailable())
 	}
+	if s.GetLeader() == 0 {
+		all = append(all, "no leader")
+	}
 	if s.GetUnderReplicated() {
 		all = append(all, "under-replicated")
 	}

@@ -28,7 +28,10 @@ func grainGetCommand(a *cli.App, t *cli.Target) *cobra.Command {
 		Short: "Show a grain's current or past state",
 		Long: `Shows a grain's state. The read includes every acknowledged event unless --stale is set. A grain
 without records has the empty state and seq 0. A scripted actor's state is shown as its script sees it.
-"loaded" says from which snapshot the state was recovered, and how many events were replayed after it.
+
+"loaded" says from which snapshot the state was last recovered, and how many events were replayed after it. It is
+absent if the grain has stayed in memory since its first event. A past state is replayed for each read, from the
+snapshots in the journal, which are fewer.
 
 --at takes an RFC 3339 time, a UTC date or minute (2026-03-01, "2026-03-01 12:00"), or an age (10m, 2d12h).
 

@@ -83,6 +83,7 @@ test('a change of one column keeps the others, also those of a colleague', async
   await expectPresentable(page, 'list-row-conflict');
   await button(other, 'Remove br').click();
   await button(page, 'Save').click();
+  await expect(dialog(page)).toHaveCount(0); // the rows may show the change before the save has returned
   await expect(cells(page, 'br')).toContainText(['br', '50', 'mine']);
   await button(other, 'Remove').click();
   await expect(dialog(other).getByRole('alert')).toContainText('note “mine”');

@@ -64,6 +64,11 @@ func (c *Cluster) shard(desired *placement.Shard, nodes []overview.Node) overvie
 	out.First, out.Last = c.engine.Table().Range(out.ID)
 	out.Leader, out.Term, _ = c.dir.LeaderTerm(out.ID)
 	r, fresh := c.dir.ShardReport(out.ID)
+	// A learner never campaigns, so it would name a dead leader for ever. One that only gossip has lost still leads.
+	up := slices.ContainsFunc(nodes, func(n overview.Node) bool { return n.ID == out.Leader && n.Status == overview.Up })
+	if !up && (!fresh || !c.net.Linked(out.Leader)) {
+		out.Leader = 0
+	}
 	if out.Leader == c.engine.Node {
 		out.Load, out.Unavailable = c.meter.Shard(out.ID), c.engine.Unavailable(out.ID)
 	} else if fresh && placement.NodeOf(r.Leader) == out.Leader {
@@ -72,10 +77,6 @@ func (c *Cluster) shard(desired *placement.Shard, nodes []overview.Node) overvie
 		}
 	}
 	if out.Unreported = !fresh; out.Unreported {
-		// A learner never campaigns, so it would name a dead leader for ever.
-		if !slices.ContainsFunc(nodes, func(n overview.Node) bool { return n.ID == out.Leader && n.Status == overview.Up }) {
-			out.Leader = 0
-		}
 		for _, w := range desired.Replicas {
 			out.Replicas = append(out.Replicas, overview.Replica{Node: w.Node, ID: w.ID(), Role: role(w.Voter)})
 		}

@@ -243,7 +243,11 @@ func counted(n int, noun string) string { return english.Plural(n, noun, "") }
 // survival says what the loss of a node would mean.
 func (h *Health) survival(v *View) string {
 	text := "fault tolerance: " + counted(h.Survives, "node")
-	if stopped := v.worstLoss(); stopped > 0 {
+	switch stopped := v.worstLoss(); {
+	case stopped == 0:
+	case h.leaderless > 0:
+		text += fmt.Sprintf(" (the loss of another node would stop up to %s)", counted(stopped, "more shard"))
+	default:
 		text += fmt.Sprintf(" (the loss of a node would stop up to %d of %s)", stopped, shards(len(v.Shards)))
 	}
 	return text
