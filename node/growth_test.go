@@ -125,8 +125,9 @@ func TestDeadVoterOfTwoLeadsNothing(t *testing.T) {
 	victim := int(leader - 1)
 	c.kill(victim)
 	c.told(0, "is down")
-	if s := c.status(1 - victim); s.GetShardsLed() == s.GetShards() {
-		t.Errorf("every shard has a leader: %s", s.GetSentence())
+	s := c.status(1 - victim)
+	if s.GetShardsLed() == s.GetShards() || !strings.Contains(s.GetSentence(), "unavailable until a majority") {
+		t.Errorf("%d shards have a leader: %s", s.GetShardsLed(), s.GetSentence())
 	}
 }
 

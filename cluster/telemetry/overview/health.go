@@ -161,7 +161,9 @@ func spareVotes(s *Shard, counts func(Replica) bool) int {
 func (h *Health) sentence(v *View) {
 	var bad []string
 	all := len(v.Shards)
-	if n := h.leaderless; n > 0 {
+	if n := h.leaderless; n > 0 && v.withoutQuorum() == 0 { // during an election, or just after this node's start
+		bad = append(bad, of(n, all, "have", "has")+" no leader yet, as far as this node knows")
+	} else if n > 0 {
 		bad = append(bad, fmt.Sprintf("%s no leader and %s unavailable until a majority of %s replicas is back",
 			of(n, all, "have", "has"), which(n, "are", "is"), which(n, "their", "its")))
 	}
