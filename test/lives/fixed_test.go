@@ -16,6 +16,8 @@ var fixedLives = []struct {
 	{"a late payment counts the earlier ones of its request", 282, "", 0x6b6cca76},
 	{"erasing a new owner leaves the payments of earlier ones", 306, "", 0x8325948f},
 	{"an overdue timer that an apply restores calls its actor", 527472491, "erasure/", 0x87ddc255},
+	{"a rollback after hours restores no timer", 412396027, "", 0xe5a3e5d},
+	{"a rollback after hours restores no cancellation", 412395956, "", 0xcb39b334},
 	{"a retracted failure stays out after two edits", 3674,
 		"punctual,time/,checkout/,amounts/,actors/,erasure/", 0x3ff47a4b},
 	{"a retraction outlives its owner", 163, "time/,checkout/,amounts/,actors/,erasure/", 0x7aa015ce},

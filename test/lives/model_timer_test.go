@@ -46,8 +46,8 @@ type CartEvent struct {
 	Deadline time.Duration
 
 	starts, judged, erased bool
-	// dormant says that it stops a timer only after a rollback.
-	dormant bool
+	// dormant says that it stops a timer only after a rollback, and untracked that it came too long after the edit.
+	dormant, untracked bool
 }
 
 // Type returns the type of event.
@@ -67,13 +67,18 @@ type Carts struct {
 	// Edit is that of the active version. Edited says that there has been one.
 	Edit   TimerEdit
 	Edited bool
+
+	editedAt time.Duration
 }
 
+// rollbackGrace is how long a timer can still be restored after an edit, in addition to its wait.
+const rollbackGrace = time.Hour
+
 // Apply activates another version of the timer.
-func (c *Carts) Apply(edit TimerEdit) {
-	c.Edit, c.Edited = edit, true
+func (c *Carts) Apply(edit TimerEdit, now time.Duration) {
+	c.Edit, c.Edited, c.editedAt = edit, true, now
 	for _, e := range c.Events {
-		e.dormant = false
+		e.dormant = e.dormant && e.untracked
 	}
 }
 
@@ -82,6 +87,7 @@ func (c *Carts) Store(e *CartEvent) {
 	e.Deadline = e.At + c.Edit.wait()
 	e.starts = !e.Buys && !e.History && c.Edit != RemovedTimer
 	e.dormant = c.Edit == RemovedTimer || c.Edit == IgnoredBuys && e.Buys
+	e.untracked = e.Arrived > c.editedAt+OriginalTimer.wait()+rollbackGrace
 	c.Events = append(c.Events, e)
 	c.Sent = append(c.Sent, e)
 }
@@ -94,9 +100,9 @@ func (c *Carts) Advance(now time.Duration) (next time.Duration) {
 		case !e.starts, e.judged:
 		case e.due() > now:
 			next = min(next, e.due())
-		case slices.ContainsFunc(c.Events, e.isStoppedBy):
+		case slices.ContainsFunc(c.Events, e.isStoppedBy), c.Edit == RemovedTimer && now >= e.due()+rollbackGrace:
 			e.judged = true
-		case c.Edit != RemovedTimer: // else it waits for the rollback, which no life delays by an hour
+		case c.Edit != RemovedTimer: // else it waits for the rollback
 			e.judged = true
 			c.Fired = append(c.Fired, e)
 			c.EverFired = append(c.EverFired, e)

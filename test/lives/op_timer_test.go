@@ -63,7 +63,7 @@ func (r *run) applyTimerEdit() {
 	r.settle()
 	r.awaitTimers()
 	r.applyDraft()
-	r.carts.Apply(r.app().TimerEdit)
+	r.carts.Apply(r.app().TimerEdit, r.clock())
 	r.settle()
 }
 
