@@ -114,6 +114,9 @@ const (
 // hintFor is what to type next, as far as what a node said tells it.
 func hintFor(f *Failure, c codes.Code) string {
 	if f.Reason == UnknownEventType {
+		if query := f.Values["query"]; query != "" {
+			return "that type is a query; run: granary grain query KIND/KEY " + ShellQuote(LastPart(Plain(query)))
+		}
 		if kind := f.Values["kind"]; kind != "" {
 			return "granary kind show " + ShellQuote(Plain(kind))
 		}

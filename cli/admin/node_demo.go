@@ -106,14 +106,26 @@ func changeDemo(ctx context.Context, a *cli.App, verb string, d *demoNode, do de
 		return cli.Fail("list the demo's nodes with: granary node ls --target HOST:PORT", "node %s: %w", verb, err)
 	}
 	out := demoNodeJSON{State: s}
-	text := fmt.Sprintf("killed %s (PID %d); restart it with: granary node restart %s", s.Name, s.PID, s.Name)
-	if s.Ended == "" {
-		if out.Node, err = awaitNode(ctx, a, verb, c, s, d.wait); err != nil {
-			return err
-		}
-		text = fmt.Sprintf("%s is node %d, listening on %s, PID %d", s.Name, out.Node, s.Listen, s.PID)
+	if s.Ended != "" {
+		return reportKilled(ctx, a, c, out)
 	}
-	return a.Result(out, text)
+	if out.Node, err = awaitNode(ctx, a, verb, c, s, d.wait); err != nil {
+		return err
+	}
+	return a.Result(out, fmt.Sprintf("%s is node %d, listening on %s, PID %d", s.Name, out.Node, s.Listen, s.PID))
+}
+
+// reportKilled also names a running node, because the user's commands may have called the one that was killed.
+func reportKilled(ctx context.Context, a *cli.App, c *fleet.Control, n demoNodeJSON) error {
+	all, err := c.Nodes(ctx)
+	if err != nil {
+		return err
+	}
+	text := fmt.Sprintf("killed %s (PID %d); restart it with: granary node restart %s", n.Name, n.PID, n.Name)
+	if i := slices.IndexFunc(all, func(s fleet.State) bool { return s.Ended == "" }); i >= 0 {
+		text += fmt.Sprintf("\n%s still serves: --target %s", all[i].Name, all[i].Listen)
+	}
+	return a.Result(n, text)
 }
 
 // findDemo finds the demo that is meant.

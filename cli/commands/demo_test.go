@@ -262,6 +262,18 @@ func TestDemoThatCannotStart(t *testing.T) {
 	}
 }
 
+func TestDemoRefusesATakenPort(t *testing.T) {
+	l, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	r := startDemo(t, "well", "--nodes", "3", "--listen", l.Addr().String())
+	if code := wait(t, r.code); code != ExitFailed || !strings.Contains(r.err.String(), "omit --listen") {
+		t.Errorf("exit %d: %s", code, r.err.String())
+	}
+}
+
 // TestDemoWaitsForAllNodes: nodes that are each healthy alone are no cluster, and the wait can be broken off.
 func TestDemoWaitsForAllNodes(t *testing.T) {
 	r := startDemo(t, "alone", "--nodes", "3", "--rate", "0")

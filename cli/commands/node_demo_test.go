@@ -25,7 +25,7 @@ func inOtherTerminal(t *testing.T, args ...string) (code int, out, said string) 
 // TestDemoNodes: another terminal finds the demo, adds a node, kills one by its id, starts it again, and restarts one that runs.
 // What cannot be is refused, and nothing outlives the demo.
 func TestDemoNodes(t *testing.T) {
-	r := startDemo(t, "well", "--nodes", "3", "--rate", "0", "-o", "json")
+	r := startDemo(t, "well", "--nodes", "3", "--rate", "0", "--listen", "127.0.0.1:0", "-o", "json")
 	d := r.ready(t)
 	type changed struct {
 		Node uint64
@@ -60,6 +60,9 @@ func TestDemoNodes(t *testing.T) {
 	}
 	if got := ask("restart", "demo-b"); got.PID == back.PID || alive(back.PID) || !alive(got.PID) {
 		t.Errorf("%+v was %+v", got, back)
+	}
+	if _, out, _ := inOtherTerminal(t, "node", "kill", "demo-a"); !strings.Contains(out, "--target "+b.Listen) {
+		t.Errorf("the kill names no running node: %s", out)
 	}
 	refused(ExitFailed, `unknown node "demo-x"; the demo has demo-a, demo-b, demo-c, demo-d`, "kill", "demo-x")
 	refused(ExitFailed, "unknown node 7", "restart", "7")

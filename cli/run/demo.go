@@ -3,6 +3,7 @@ package run
 import (
 	"context"
 	"fmt"
+	"net"
 	"os"
 	"strings"
 	"time"
@@ -85,6 +86,10 @@ on exit, acknowledged and messages.`,
 			if d.app, err = findApp(a, cmd, kind); err != nil {
 				return err
 			}
+			if err := d.checkListen(cmd.Context()); err != nil {
+				return cli.Fail("stop the process that uses this port, or omit --listen to get a free one",
+					"demo: cannot listen on %s: %w", d.listen, err)
+			}
 			ctx, cancel := context.WithCancel(cmd.Context())
 			defer cancel()
 			stop := onClosedOutput(a, cancel)
@@ -101,6 +106,20 @@ on exit, acknowledged and messages.`,
 	f.StringVar(&kind, "app", "", "run the application of the kind with this `name`")
 	cli.CompleteFlag(cmd, "app", apps.Kinds()...)
 	return cmd
+}
+
+// checkListen fails if the first node could not listen on its address. The demo chooses the port for port 0, because
+// it must know the address, and the node must keep it across restarts.
+func (d *demo) checkListen(ctx context.Context) error {
+	if d.listen == "" || strings.HasSuffix(d.listen, ":0") {
+		d.listen = ""
+		return nil
+	}
+	l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", d.listen)
+	if err != nil {
+		return err
+	}
+	return l.Close()
 }
 
 func startDemo(ctx context.Context, a *cli.App, h *Host, d *demo) (err error) {

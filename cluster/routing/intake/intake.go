@@ -257,9 +257,13 @@ func unknownType(kind *grains.Definition, name string) *answer.Refusal {
 		known = append(append(known, e.Name), e.ExternalTypes()...)
 	}
 	list := strings.Join(known, ", ")
-	return answer.Invalid(answer.UnknownEventType, "type", "kind %q has no event type %q; available types: %s",
+	refusal := answer.Invalid(answer.UnknownEventType, "type", "kind %q has no event type %q; available types: %s",
 		kind.Name,
 		answer.Text(name, 64), list).With("kind", kind.Name).With("type", answer.Text(name, 64)).With("types", list)
+	if q, ok := kind.Query(name); ok {
+		return refusal.With("query", q.Name)
+	}
+	return refusal
 }
 
 // Plain tells whether s is at most max bytes of UTF-8 without control characters.
