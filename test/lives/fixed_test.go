@@ -18,6 +18,7 @@ var fixedLives = []struct {
 	{"an overdue timer that an apply restores calls its actor", 527472491, "erasure/", 0x87ddc255},
 	{"a rollback after hours restores no timer", 412396027, "", 0xe5a3e5d},
 	{"a rollback after hours restores no cancellation", 412395956, "", 0xcb39b334},
+	{"a row of a long batch keeps an erased payment", 911419386, "", 0x1fe6360d},
 	{"a retracted failure stays out after two edits", 3674,
 		"punctual,time/,checkout/,amounts/,actors/,erasure/", 0x3ff47a4b},
 	{"a retraction outlives its owner", 163, "time/,checkout/,amounts/,actors/,erasure/", 0x7aa015ce},

@@ -64,7 +64,8 @@ func (m *Model) Row(column Column, p *Record) Allowed {
 // rowView returns what a stored payment sees. A journaled value stands if nothing has made it wrong, so the view of the
 // decision is also allowed, with the corrections that the manual promises.
 func rowView(p *Record, journaled bool, c *choices) view {
-	stands := journaled && c.choose("the journaled value stands", 0)
+	// The decision's view comes first. The other has a choice for each event of a batch, so its search may never end.
+	stands := journaled && !c.choose("the value is computed again", 0)
 	v := view{choices: c, at: p.At, asOf: p.Arrived, computed: !stands}
 	v.keepsErased = func(_ Definition, erased Tick) bool {
 		return stands && (erased > p.Arrived || c.choose("the decision counted erased events", erased))
