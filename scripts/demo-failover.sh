@@ -50,9 +50,11 @@ wait $loader || { cat load.log; exit 1; }
 cat load.log
 
 step "A node that crashes and returns recovers from its journal. Each grain loads a snapshot, and replays the rest"
-await 'healthy: 3 nodes' granary status
-show granary node kill demo-c
-show granary node restart demo-c
+for name in demo-a demo-c; do # either may have had Bob in memory since his first event
+	await 'healthy: 3 nodes' granary status
+	show granary node kill $name
+	show granary node restart $name
+done
 recovery=(grep 'recovered from a crash' granary-demo-*/demo-c.log)
 await . "${recovery[@]}"
 show "${recovery[@]}"
