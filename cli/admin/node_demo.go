@@ -109,7 +109,8 @@ func changeDemo(ctx context.Context, a *cli.App, verb string, d *demoNode, do de
 	if s.Ended != "" {
 		return reportKilled(ctx, a, c, out)
 	}
-	if out.Node, err = awaitNode(ctx, a, verb, c, s, d.wait); err != nil {
+	out.Node, err = awaitNode(ctx, a, verb, c, s, d.wait)
+	if err != nil {
 		return err
 	}
 	return a.Result(out, fmt.Sprintf("%s is node %d, listening on %s, PID %d", s.Name, out.Node, s.Listen, s.PID))
@@ -123,7 +124,7 @@ func reportKilled(ctx context.Context, a *cli.App, c *fleet.Control, n demoNodeJ
 	}
 	text := fmt.Sprintf("killed %s (PID %d); restart it with: granary node restart %s", n.Name, n.PID, n.Name)
 	if i := slices.IndexFunc(all, func(s fleet.State) bool { return s.Ended == "" }); i >= 0 {
-		text += fmt.Sprintf("\n%s still serves: --target %s", all[i].Name, all[i].Listen)
+		text += fmt.Sprintf("\n%s is still running: --target %s", all[i].Name, all[i].Listen)
 	}
 	return a.Result(n, text)
 }

@@ -86,7 +86,11 @@ on exit, acknowledged and messages.`,
 			if d.app, err = findApp(a, cmd, kind); err != nil {
 				return err
 			}
-			if err := d.checkListen(cmd.Context()); err != nil {
+			// The demo chooses the port itself, because it must know the address and keep it across restarts.
+			if strings.HasSuffix(d.listen, ":0") {
+				d.listen = ""
+			}
+			if err := checkListen(cmd.Context(), d.listen); err != nil {
 				return cli.Fail("stop the process that uses this port, or omit --listen to get a free one",
 					"demo: cannot listen on %s: %w", d.listen, err)
 			}
@@ -108,14 +112,12 @@ on exit, acknowledged and messages.`,
 	return cmd
 }
 
-// checkListen fails if the first node could not listen on its address. The demo chooses the port for port 0, because
-// it must know the address, and the node must keep it across restarts.
-func (d *demo) checkListen(ctx context.Context) error {
-	if d.listen == "" || strings.HasSuffix(d.listen, ":0") {
-		d.listen = ""
+// checkListen fails if the first node could not listen on the address that the user has chosen, if any.
+func checkListen(ctx context.Context, address string) error {
+	if address == "" {
 		return nil
 	}
-	l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", d.listen)
+	l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", address)
 	if err != nil {
 		return err
 	}
