@@ -28,7 +28,7 @@ const (
 // Kind is the declaration of the kind.
 var Kind = grains.Kind[*accountv1.Account]{
 	Name:    "account",
-	Version: 7,
+	Version: 8,
 	Doc:     "a card account: spending profile, fraud decisions and alerts",
 	Handlers: handlers{
 		grains.On(charged), grains.On(labelledOrLate), grains.On(refunded),

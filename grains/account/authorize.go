@@ -1,6 +1,7 @@
 package account
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/granary-dev/granary/grains"
@@ -24,17 +25,35 @@ func assess(r *grains.Reader, s *accountv1.Account, e *accountv1.Authorize) (*fr
 	return fraud.AssessAuthorize(r, e, &features), nil
 }
 
-// authorize counts an attempt, replies with its decision and then updates the merchant.
+// authorize rejects another payment under a known id, which would pass as a retry and escape the velocity windows.
 func authorize(t *grains.Turn, s *accountv1.Account, e *accountv1.Authorize, a *fraudv1.Assessment) error {
 	tx, err := parse(t.EventTime(), s, e)
 	if err != nil {
 		return err
 	}
+	l := ledgerOf(s)
+	amount := hashDetails(hash64(tx.total().Currency), tx.cents) | 1 // never 0, which means unknown
+	if c := l.find(tx.id); c != nil {
+		err = l.checkRepeat(c, e.TransactionId, tx)
+	} else if p := l.attempt(tx.id); p != nil && (p.Merchant != tx.merchant || cmp.Or(p.AmountHash, amount) != amount) {
+		err = grains.Rejectf("transaction %q was already attempted with another merchant, amount or currency; "+
+			"use a new transaction id", e.TransactionId)
+	}
+	if err == nil {
+		decide(t, s, e, a, tx, amount)
+	}
+	return err
+}
+
+// decide counts an attempt, replies with its decision and then updates the merchant.
+func decide(t *grains.Turn, s *accountv1.Account, e *accountv1.Authorize, a *fraudv1.Assessment, tx transaction,
+	amountHash uint32,
+) {
 	l := countAttempt(s, ledgerOf(s), tx)
 	if l.find(tx.id) == nil && l.dispute(tx.id) == nil { // a label keeps the attempt that it was given for
 		l.keepAttempt(&attempt{
 			Id: tx.id, Merchant: tx.merchant, AtMicros: tx.at, Probability: float32(a.Probability),
-			Inputs: fraud.Features(a.AccountFeatures, a).Pack(nil, feature.Example),
+			Inputs: fraud.Features(a.AccountFeatures, a).Pack(nil, feature.Example), AmountHash: amountHash,
 		})
 	}
 
@@ -52,7 +71,6 @@ func authorize(t *grains.Turn, s *accountv1.Account, e *accountv1.Authorize, a *
 	if a.ReportsStop {
 		t.Send(fraud.TrainerGrain, &fraudv1.Example{AtMicros: tx.at, Stopped: true})
 	}
-	return nil
 }
 
 // countAttempt adds an authorization request to the velocity windows, unless it was already charged.

@@ -52,6 +52,15 @@ func charged(t *grains.Turn, s *accountv1.Account, e *accountv1.Charged) error {
 	return current.applyCharge(t, s, e, ledger.evictCharges)
 }
 
+// checkRepeat rejects a transaction that differs from the charge with its id.
+func (l ledger) checkRepeat(c charge, id string, tx transaction) error {
+	if c.cents() == tx.cents && c.currency() == tx.currency && l.merchant(c) == tx.merchant {
+		return nil
+	}
+	return grains.Rejectf("transaction %q was already charged with other details: %d cents, currency %q, merchant %q",
+		id, c.cents(), tx.totals[c.currency()].Currency, l.merchant(c))
+}
+
 // applyCharge counts a charge once. It calls evict before it drops the n oldest records.
 func (g logic) applyCharge(t *grains.Turn, s *accountv1.Account, e *accountv1.Charged,
 	evict func(l ledger, n int, now int64),
@@ -62,11 +71,7 @@ func (g logic) applyCharge(t *grains.Turn, s *accountv1.Account, e *accountv1.Ch
 	}
 	l := ledgerOf(s)
 	if c := l.find(tx.id); c != nil {
-		if c.cents() == tx.cents && c.currency() == tx.currency && l.merchant(c) == tx.merchant {
-			return nil
-		}
-		return grains.Rejectf("transaction %q was already charged with other details: %d cents, currency %q, merchant %q",
-			e.TransactionId, c.cents(), tx.totals[c.currency()].Currency, l.merchant(c))
+		return l.checkRepeat(c, e.TransactionId, tx)
 	}
 	repeat, err := evicted{l.EvictedCharges}.check(tx.id, chargeDetails(tx.cents, tx.currency, tx.merchant), tx.at)
 	if err != nil && !(e.History && errors.Is(err, errTooOld)) { // an import finds its own repeats

@@ -9,6 +9,7 @@ import (
 	"github.com/granary-dev/granary/grains/account/fraud"
 	"github.com/granary-dev/granary/grains/window"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
+	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
 	merchantv1 "github.com/granary-dev/granary/proto/granary/merchant/v1"
 )
 
@@ -22,15 +23,19 @@ var earlier = []grains.Logic[*accountv1.Account]{
 	}},
 	{Version: 4, Handlers: handlers{
 		grains.On(current.chargedV3), grains.On(current.labelledByTime), grains.On(refundedV3),
-		grains.OnRead(fraud.AuthorizeLookups, assess, authorize), fraud.OnSent(suspected),
+		grains.OnRead(fraud.AuthorizeLookups, assess, authorizeV4), fraud.OnSent(suspected),
 	}},
 	{Version: 5, Handlers: handlers{
 		grains.On(current.chargedV3), grains.On(labelled), grains.On(refundedV3),
-		grains.OnRead(fraud.AuthorizeLookups, assess, authorize), fraud.OnSent(suspected), grains.Query(profile),
+		grains.OnRead(fraud.AuthorizeLookups, assess, authorizeV4), fraud.OnSent(suspected), grains.Query(profile),
 	}},
 	{Version: 6, Handlers: handlers{
 		grains.On(charged), grains.On(labelled), grains.On(refunded),
-		grains.OnRead(fraud.AuthorizeLookups, assess, authorize), fraud.OnSent(suspected), grains.Query(profile),
+		grains.OnRead(fraud.AuthorizeLookups, assess, authorizeV4), fraud.OnSent(suspected), grains.Query(profile),
+	}},
+	{Version: 7, Handlers: handlers{
+		grains.On(charged), grains.On(labelledOrLate), grains.On(refunded),
+		grains.OnRead(fraud.AuthorizeLookups, assess, authorizeV4), fraud.OnSent(suspected), grains.Query(profile),
 	}},
 }
 
@@ -49,6 +54,15 @@ func refundedV3(t *grains.Turn, s *accountv1.Account, e *accountv1.Refunded) err
 // labelledByTime gives an imported label the same rank as any other.
 func (g logic) labelledByTime(t *grains.Turn, s *accountv1.Account, e *accountv1.Labelled) error {
 	return g.applyLabel(t, s, e, false)
+}
+
+// authorizeV4 takes any payment under a known id for a retry.
+func authorizeV4(t *grains.Turn, s *accountv1.Account, e *accountv1.Authorize, a *fraudv1.Assessment) error {
+	tx, err := parse(t.EventTime(), s, e)
+	if err == nil {
+		decide(t, s, e, a, tx, 0)
+	}
+	return err
 }
 
 // authorizeV3 sends the features to the merchant, and a scorer replies.

@@ -1,6 +1,7 @@
 package account
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -40,5 +41,23 @@ func TestVersionThreeUsesEarlierState(t *testing.T) {
 	apply(3, &accountv1.Labelled{TransactionId: "5"})
 	if s.FraudCount != 0 || s.LabelledCount != 1 || s.LastFraudAtMicros != 0 {
 		t.Errorf("after the withdrawal: %d frauds of %d, last at %d", s.FraudCount, s.LabelledCount, s.LastFraudAtMicros)
+	}
+}
+
+func TestAttemptOfVersionSevenCanBeRetried(t *testing.T) {
+	s, kind := &accountv1.Account{}, Kind.MustDefine()
+	ask := func(version uint32, merchant string, cents int64) error {
+		handler, _ := kind.AtLeast(version).Event("Authorize")
+		in := grains.Input{Grain: grains.Ref{Kind: "account", Key: "1"}, Seq: 1, Now: 1}
+		e := &accountv1.Authorize{TransactionId: "t", Merchant: merchant, AmountCents: cents}
+		return new(grains.Runner).Run(handler, in, s, e).Err
+	}
+	err := errors.Join(ask(7, "n", 1), ask(7, "m", 2))
+	if err != nil || s.Ledger.Attempts[0].AmountHash != 0 {
+		t.Fatalf("version 7 must replay unchanged: %v, %v", err, s.Ledger.GetAttempts())
+	}
+	other, retry, changed := ask(8, "n", 2), ask(8, "m", 2), ask(8, "m", 3)
+	if other == nil || retry != nil || changed == nil {
+		t.Errorf("another merchant: %v; a retry: %v; another amount: %v", other, retry, changed)
 	}
 }

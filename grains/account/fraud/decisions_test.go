@@ -171,6 +171,28 @@ func TestVelocityCountsAttempts(t *testing.T) {
 	b.want("after card checks", "true", b.ask("b", "m", 100, 0).Approved)
 }
 
+func TestAnotherPaymentCannotPassAsARetry(t *testing.T) {
+	b := newBank(t)
+	pay := func(merchant string, cents int64, currency string) *accountv1.Authorize {
+		return &accountv1.Authorize{TransactionId: "t", Merchant: merchant, AmountCents: cents, Currency: currency}
+	}
+	rejectsOthers := func(cents int64, why string) {
+		for _, other := range []*accountv1.Authorize{pay("n", cents, "EUR"), pay("m", 1, "EUR"), pay("m", cents, "USD")} {
+			b.rejects("account/a", other, why)
+		}
+	}
+	b.send("account/a", 0, pay("m", 500, "EUR"))
+	rejectsOthers(500, "already attempted")
+
+	// A charge in another currency moves EUR in the account's totals.
+	b.send("account/a", 0, &accountv1.Charged{TransactionId: "u", Merchant: "m", AmountCents: 9, Currency: "USD"})
+	b.send("account/a", 0, pay("m", 500, "eur"))
+	b.send("account/a", 0, &accountv1.Charged{TransactionId: "t", Merchant: "m", AmountCents: 550, Currency: "EUR"})
+	rejectsOthers(550, "already charged")
+	b.send("account/a", 0, pay("m", 550, "EUR"))
+	b.want("requests and charges", "3 2", b.card().AuthorizeCount, b.card().Count)
+}
+
 func TestTransactionCountsOnce(t *testing.T) {
 	b := newBank(t)
 	again := &accountv1.Charged{TransactionId: b.charge("a", "m", 500, -120*day), Merchant: "m", AmountCents: 500}

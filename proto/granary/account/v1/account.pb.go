@@ -1086,7 +1086,8 @@ func (x *Ledger) GetEvictedRefunds() *Ledger_Evicted {
 }
 
 // Authorize asks whether to approve a transaction; only Charged records that it took place. The event time is the
-// transaction time. The reply is a Decision, which the account also publishes as Decided.
+// transaction time. The reply is a Decision, which the account also publishes as Decided. A known transaction id with
+// another merchant, amount or currency is rejected.
 type Authorize struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Transaction id assigned by the publisher: 1 to 128 bytes.
@@ -1909,7 +1910,9 @@ type Ledger_Attempt struct {
 	// The packed model inputs of its decision.
 	Inputs []byte `protobuf:"bytes,4,opt,name=inputs,proto3" json:"inputs,omitempty"`
 	// Fraud probability of its decision.
-	Probability   float32 `protobuf:"fixed32,5,opt,name=probability,proto3" json:"probability,omitempty"`
+	Probability float32 `protobuf:"fixed32,5,opt,name=probability,proto3" json:"probability,omitempty"`
+	// Hash of the amount and currency, or 0 if the attempt is from before version 8 of the kind.
+	AmountHash    uint32 `protobuf:"fixed32,6,opt,name=amount_hash,json=amountHash,proto3" json:"amount_hash,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1975,6 +1978,13 @@ func (x *Ledger_Attempt) GetInputs() []byte {
 func (x *Ledger_Attempt) GetProbability() float32 {
 	if x != nil {
 		return x.Probability
+	}
+	return 0
+}
+
+func (x *Ledger_Attempt) GetAmountHash() uint32 {
+	if x != nil {
+		return x.AmountHash
 	}
 	return 0
 }
@@ -2232,7 +2242,7 @@ const file_granary_account_v1_account_proto_rawDesc = "" +
 	"\x05cents\x18\x03 \x01(\x03R\x05cents\x12!\n" +
 	"\frefund_count\x18\x04 \x01(\x04R\vrefundCount\x12%\n" +
 	"\x0erefunded_cents\x18\x05 \x01(\x03R\rrefundedCents\x12\x1b\n" +
-	"\tmax_cents\x18\x06 \x01(\x03R\bmaxCents\"\x95\t\n" +
+	"\tmax_cents\x18\x06 \x01(\x03R\bmaxCents\"\xb6\t\n" +
 	"\x06Ledger\x12\x18\n" +
 	"\acharges\x18\x01 \x01(\fR\acharges\x12\x1c\n" +
 	"\tmerchants\x18\x02 \x01(\fR\tmerchants\x12\x10\n" +
@@ -2256,13 +2266,15 @@ const file_granary_account_v1_account_proto_rawDesc = "" +
 	"\x03ids\x18\x01 \x03(\x06R\x03ids\x12\x18\n" +
 	"\adetails\x18\x02 \x03(\aR\adetails\x12\x1b\n" +
 	"\tat_micros\x18\x03 \x03(\x03R\batMicros\x12%\n" +
-	"\x0ehorizon_micros\x18\x04 \x01(\x03R\rhorizonMicros\x1a\x8c\x01\n" +
+	"\x0ehorizon_micros\x18\x04 \x01(\x03R\rhorizonMicros\x1a\xad\x01\n" +
 	"\aAttempt\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x1a\n" +
 	"\bmerchant\x18\x02 \x01(\tR\bmerchant\x12\x1b\n" +
 	"\tat_micros\x18\x03 \x01(\x03R\batMicros\x12\x16\n" +
 	"\x06inputs\x18\x04 \x01(\fR\x06inputs\x12 \n" +
-	"\vprobability\x18\x05 \x01(\x02R\vprobability\x1a\xcc\x01\n" +
+	"\vprobability\x18\x05 \x01(\x02R\vprobability\x12\x1f\n" +
+	"\vamount_hash\x18\x06 \x01(\aR\n" +
+	"amountHash\x1a\xcc\x01\n" +
 	"\aDispute\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x1a\n" +
 	"\bmerchant\x18\x02 \x01(\tR\bmerchant\x12\x1b\n" +

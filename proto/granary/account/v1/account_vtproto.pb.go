@@ -768,6 +768,12 @@ func (m *Ledger_Attempt) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.AmountHash != 0 {
+		i -= 4
+		binary.LittleEndian.PutUint32(dAtA[i:], uint32(m.AmountHash))
+		i--
+		dAtA[i] = 0x35
+	}
 	if m.Probability != 0 {
 		i -= 4
 		binary.LittleEndian.PutUint32(dAtA[i:], uint32(math.Float32bits(float32(m.Probability))))
@@ -1989,6 +1995,9 @@ func (m *Ledger_Attempt) SizeVT() (n int) {
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
 	if m.Probability != 0 {
+		n += 5
+	}
+	if m.AmountHash != 0 {
 		n += 5
 	}
 	n += len(m.unknownFields)
@@ -3254,6 +3263,16 @@ func (m *Ledger_Attempt) UnmarshalVT(dAtA []byte) (err error) {
 			v = uint32(binary.LittleEndian.Uint32(dAtA[iNdEx:]))
 			iNdEx += 4
 			m.Probability = float32(math.Float32frombits(v))
+		case 6:
+			if wireType != 5 {
+				return decode.WrongType(wireType, "AmountHash")
+			}
+			m.AmountHash = 0
+			if (iNdEx + 4) > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.AmountHash = uint32(binary.LittleEndian.Uint32(dAtA[iNdEx:]))
+			iNdEx += 4
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
