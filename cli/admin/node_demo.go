@@ -172,7 +172,7 @@ func demoName(ctx context.Context, verb string, c *fleet.Control, node string) (
 			t.Addresses = append(t.Addresses, s.Listen)
 		}
 	}
-	hint := "granary node " + verb + " " + names[0]
+	hint := "granary node " + verb + " NODE"
 	id, err := strconv.ParseUint(node, 10, 64)
 	if err != nil {
 		return "", cli.Fail(hint, "node %s: unknown node %q; the demo has %s", verb, node, strings.Join(names, ", "))

@@ -76,7 +76,7 @@ func TestCommandsWithLeastPrivilege(t *testing.T) {
 	run("grain get granary.retention/policies", ExitFailed, "unknown kind")
 	run("grain delete granary.auth/credentials --yes", ExitFailed, "unknown kind")
 	run("grain delete granary.import/1 --yes", ExitFailed, "manages this kind")
-	run("grain delete acount/7 --yes", ExitFailed, "unknown kind")
+	run("grain delete acount/7 --yes", ExitFailed, `unknown kind "acount"; did you mean "account"?`)
 	run("grain delete account/7", ExitUsage, "add --yes")
 	run("grain delete account/7 --yes --token "+both, ExitFailed, "lacks the role admin:account")
 	run(`ask account/8 Authorize {"transactionId":"c","merchant":"n","amountCents":5}`, ExitDone, "")

@@ -28,6 +28,7 @@ import (
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/app"
 	"github.com/granary-dev/granary/internal/entry"
+	"github.com/granary-dev/granary/internal/spelling"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -226,11 +227,13 @@ func (in *Intake) Kind(field, name string) (*grains.Definition, *answer.Refusal)
 	}
 	var known []string
 	for _, k := range in.catalog.Kinds() {
-		known = append(known, k.Name)
+		if !strings.HasPrefix(k.Name, "granary.") {
+			known = append(known, k.Name)
+		}
 	}
-	list := strings.Join(known, ", ")
-	return nil, answer.InvalidCode(codes.NotFound, answer.UnknownKind, field, "unknown kind %q; available kinds: %s",
-		answer.Text(name, 64), list).With("kind", answer.Text(name, 64)).With("kinds", list)
+	name = answer.Text(name, 64)
+	return nil, answer.InvalidCode(codes.NotFound, answer.UnknownKind, field, "%s", spelling.Unknown("kind", name, known)).
+		With("kind", name).With("kinds", strings.Join(known, ", "))
 }
 
 // eventType finds an event in the active version of a kind.
