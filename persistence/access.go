@@ -6,13 +6,15 @@ import (
 	"errors"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/granary-dev/granary/persistence/pebbledb"
 )
 
 // errStop ends a scan early and without an error.
 var errStop = errors.New("stop")
 
 // read returns a copy of a value, or nil if the key is missing.
-func read(r pebble.Reader, k []byte) ([]byte, error) {
+func read(r pebbledb.Reader, k []byte) ([]byte, error) {
 	v, closer, err := r.Get(k)
 	if errors.Is(err, pebble.ErrNotFound) {
 		return nil, nil
@@ -25,12 +27,12 @@ func read(r pebble.Reader, k []byte) ([]byte, error) {
 }
 
 // scan calls fn for each key with a prefix, with the rest of the key. The slices are valid only during the call.
-func scan(r pebble.Reader, prefix []byte, fn func(rest, value []byte) error) error {
+func scan(r pebbledb.Reader, prefix []byte, fn func(rest, value []byte) error) error {
 	return scanFrom(r, prefix, nil, fn)
 }
 
 // scanFrom is scan for the keys whose rest is at least from.
-func scanFrom(r pebble.Reader, prefix, from []byte, fn func(rest, value []byte) error) error {
+func scanFrom(r pebbledb.Reader, prefix, from []byte, fn func(rest, value []byte) error) error {
 	lower := append(bytes.Clone(prefix), from...)
 	it, err := r.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: successor(prefix)})
 	if err != nil {

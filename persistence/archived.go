@@ -13,6 +13,7 @@ import (
 
 	"github.com/granary-dev/granary/internal/entry"
 	"github.com/granary-dev/granary/persistence/archive"
+	"github.com/granary-dev/granary/persistence/pebbledb"
 	"github.com/granary-dev/granary/persistence/segment"
 )
 
@@ -65,7 +66,7 @@ func superseded(err error, current []entry.Segment) bool {
 }
 
 // findSegment returns the listed segment that holds an index. It fails with errNoSegment in a gap.
-func findSegment(db pebble.Reader, shard, index uint64) (s entry.Segment, err error) {
+func findSegment(db pebbledb.Reader, shard, index uint64) (s entry.Segment, err error) {
 	it, err := db.NewIter(&pebble.IterOptions{LowerBound: segmentKey(shard, 0), UpperBound: segmentKey(shard, index+1)})
 	if err != nil {
 		return s, damage(err)

@@ -8,6 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/granary-dev/granary/internal/entry"
+	"github.com/granary-dev/granary/persistence/pebbledb"
 )
 
 // Clone is a shard that is being made of another one, for the split that will give it half of its grains. It has the keys,
@@ -170,7 +171,7 @@ func (c *Clone) some(upto uint64) error {
 }
 
 // Sync makes durable what was written without a sync.
-func (s *Store) Sync() error { return s.db.LogData(nil, pebble.Sync) }
+func (s *Store) Sync() error { return pebbledb.Unwrap(s.db).LogData(nil, pebble.Sync) }
 
 // SplitOff is a shard that a split made of another one.
 type SplitOff struct {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/granary-dev/granary/internal/entry"
 	"github.com/granary-dev/granary/persistence/journal"
+	"github.com/granary-dev/granary/persistence/pebbledb"
 	"github.com/granary-dev/granary/persistence/segment"
 )
 
@@ -115,7 +116,7 @@ func (s *Store) readCommitted(ctx context.Context, shard uint64, after Place, up
 	return entries, behind, err
 }
 
-func (s *Store) scanArchive(ctx context.Context, db pebble.Reader, shard uint64, after Place, upto uint64,
+func (s *Store) scanArchive(ctx context.Context, db pebbledb.Reader, shard uint64, after Place, upto uint64,
 	maxBytes int, filter Filter,
 ) ([]*entry.Reader, Place, error) {
 	m, err := loadManifestHeader(db, shard)
@@ -167,7 +168,7 @@ func (s *Store) WriteSegment(w *segment.Writer, shard uint64, after Place, upto 
 
 // scanLog visits committed entries of the local log. The reader is nil for an entry without effect. Its data is
 // valid only during the visit.
-func (s *Store) scanLog(db pebble.Reader, shard uint64, after Place, upto uint64, maxBytes int,
+func (s *Store) scanLog(db pebbledb.Reader, shard uint64, after Place, upto uint64, maxBytes int,
 	visit func(segment.Entry, *entry.Reader) error,
 ) (Place, error) {
 	if after.Index >= upto {

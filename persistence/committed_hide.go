@@ -5,9 +5,8 @@ import (
 	"math"
 	"slices"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"github.com/granary-dev/granary/internal/entry"
+	"github.com/granary-dev/granary/persistence/pebbledb"
 	"github.com/granary-dev/granary/persistence/segment"
 )
 
@@ -25,7 +24,7 @@ type hider struct {
 
 // hide replaces the records of deleted grains with placeholders, as their erasure will. Until then, readers of a kind
 // keep the tombstone and readers of a stream the messages of the deleting turn, so that both learn of the deletion.
-func hide(db pebble.Reader, shard uint64, filter Filter, entries []*entry.Reader) error {
+func hide(db pebbledb.Reader, shard uint64, filter Filter, entries []*entry.Reader) error {
 	if len(entries) == 0 || filter.Kind == "" && filter.Stream == "" {
 		return nil
 	}
@@ -59,7 +58,7 @@ func (h *hider) preload(entries []*entry.Reader) error {
 }
 
 // hasErasures reports whether a grain of a kind, or of any kind for "", awaits its erasure.
-func hasErasures(db pebble.Reader, shard uint64, kind string) (pending bool, err error) {
+func hasErasures(db pebbledb.Reader, shard uint64, kind string) (pending bool, err error) {
 	found := func(_, _ []byte) error {
 		pending = true
 		return errStop

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/granary-dev/granary/persistence/pebbledb"
 )
 
 const (
@@ -132,7 +134,7 @@ func (s *Store) compactRange(ctx context.Context, first, last []byte) error {
 			}
 		}
 	}()
-	if err := s.db.Compact(ctx, first, last, false); err != nil {
+	if err := pebbledb.Unwrap(s.db).Compact(ctx, first, last, false); err != nil {
 		return cmp.Or(context.Cause(ctx), err)
 	}
 	return nil

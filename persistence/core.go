@@ -7,6 +7,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/granary-dev/granary/internal/entry"
+	"github.com/granary-dev/granary/persistence/pebbledb"
 )
 
 // core is what the families of an [Index] share: the store, the position in the log, and the batch of the next
@@ -20,9 +21,9 @@ type core struct {
 	at    applied
 	floor floorState
 
-	records, bytes int           // applied since the last checkpoint
-	writes         *pebble.Batch // states and other writes for the next checkpoint
-	written        int           // bytes of them at the last checkpoint; there will be about as many for the next
+	records, bytes int            // applied since the last checkpoint
+	writes         pebbledb.Batch // states and other writes for the next checkpoint
+	written        int            // bytes of them at the last checkpoint; there will be about as many for the next
 
 	keyBuf, valueBuf []byte // scratch space, valid until the next call to any family
 }
@@ -57,8 +58,8 @@ func (x *core) buckets(prefix []byte) (all [][]byte, err error) {
 }
 
 // batch returns the writes of the next checkpoint.
-func (x *core) batch() *pebble.Batch {
-	if x.writes == nil {
+func (x *core) batch() pebbledb.Batch {
+	if x.writes.IsZero() {
 		x.writes = x.store.db.NewBatchWithSize(x.written)
 	}
 	return x.writes
@@ -82,10 +83,10 @@ func (x *core) removePrefix(prefix, limit []byte) error {
 }
 
 // takeBatch returns the writes so far for a checkpoint to complete, commit and close.
-func (x *core) takeBatch() *pebble.Batch {
+func (x *core) takeBatch() pebbledb.Batch {
 	b := x.writes
-	x.writes, x.written = nil, 0
-	if b == nil {
+	x.writes, x.written = pebbledb.Batch{}, 0
+	if b.IsZero() {
 		return x.store.NewBatch()
 	}
 	x.written = b.Len()

@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/granary-dev/granary/internal/entry"
+	"github.com/granary-dev/granary/persistence/pebbledb"
 )
 
 // DeadLetter is where an open dead letter is: one that was neither retried nor dropped.
@@ -208,7 +209,7 @@ func cutDeadName(name string) (grain string, seq uint64, ok bool) {
 }
 
 // write adds what changed about dead letters to a checkpoint.
-func (x *DeadLetters) write(b *pebble.Batch) {
+func (x *DeadLetters) write(b pebbledb.Batch) {
 	var k, v []byte
 	for name, d := range x.changed {
 		k = append(appendPrefix(k[:0], x.shard, keyDead), name...)

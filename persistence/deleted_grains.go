@@ -1,10 +1,10 @@
 package persistence
 
-import "github.com/cockroachdb/pebble/v2"
+import "github.com/granary-dev/granary/persistence/pebbledb"
 
 // deletedGrains caches the pending erasures of a shard for one read.
 type deletedGrains struct {
-	db    pebble.Reader
+	db    pebbledb.Reader
 	shard uint64
 
 	known map[string]uint64 // by grain
@@ -13,7 +13,7 @@ type deletedGrains struct {
 	grain    []byte
 }
 
-func newDeletedGrains(db pebble.Reader, shard uint64) deletedGrains {
+func newDeletedGrains(db pebbledb.Reader, shard uint64) deletedGrains {
 	return deletedGrains{db: db, shard: shard, known: map[string]uint64{}}
 }
 

@@ -7,9 +7,9 @@ import (
 	"slices"
 
 	"github.com/cespare/xxhash/v2"
-	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/granary-dev/granary/internal/entry"
+	"github.com/granary-dev/granary/persistence/pebbledb"
 )
 
 // descent is what splits made of a shard: of which lineages the first entries of its log are, and which grains are left to
@@ -126,7 +126,7 @@ func (x *Splits) apply(index uint64, r *entry.Record) (upper bool, err error) {
 	return d.Shard == x.shard, nil
 }
 
-func (x *Splits) write(b *pebble.Batch) {
+func (x *Splits) write(b pebbledb.Batch) {
 	if x.descent.divided {
 		mustWrite(b.Set(key(x.shard, keyDescent), x.descent.append(x.valueBuf[:0]), nil))
 	}

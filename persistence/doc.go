@@ -16,6 +16,7 @@
 //   - segment: the immutable files that hold sealed history
 //   - archive: the object store for segments and backups
 //   - retention: retention policies, and what a rewrite of a segment drops
+//   - pebbledb: Pebble behind types that are quick to compile against
 //   - datadir: detects the loss of synced data in a Pebble directory
 //   - chunk: reads Pebble's WAL and MANIFEST files, and distinguishes corruption from a torn write
 //   - private: keeps stored data from the other users of a machine

@@ -4,9 +4,8 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"github.com/granary-dev/granary/internal/entry"
+	"github.com/granary-dev/granary/persistence/pebbledb"
 )
 
 // Erasure is the deletion or redaction of a grain whose records may still be in the log or in segments.
@@ -110,7 +109,7 @@ func (x *Erasures) complete(upto uint64) error {
 	})
 }
 
-func scanErasures(r pebble.Reader, shard uint64, fn func(grain []byte, e Erasure) error) error {
+func scanErasures(r pebbledb.Reader, shard uint64, fn func(grain []byte, e Erasure) error) error {
 	return scan(r, append(key(shard, keyErasure), erasureByIndex), func(rest, v []byte) error {
 		f := values{buf: v}
 		e := Erasure{Through: f.uv(), Time: int64(f.uv())}
@@ -128,7 +127,7 @@ func scanErasures(r pebble.Reader, shard uint64, fn func(grain []byte, e Erasure
 
 // pendingErasures are the erasures of a shard that were journaled after the index completed.
 type pendingErasures struct {
-	db               pebble.Reader
+	db               pebbledb.Reader
 	shard, completed uint64
 }
 
@@ -146,7 +145,7 @@ func (p pendingErasures) between(first, last uint64) (found bool, err error) {
 	return found, err
 }
 
-func newestErasure(r pebble.Reader, shard uint64, grain []byte) (through, at uint64, err error) {
+func newestErasure(r pebbledb.Reader, shard uint64, grain []byte) (through, at uint64, err error) {
 	v, err := read(r, erasureGrainKey(shard, grain))
 	if err != nil || v == nil {
 		return 0, 0, err
@@ -162,7 +161,7 @@ func decodeErasure(v []byte) (through, at uint64, _ error) {
 	return through, at, nil
 }
 
-func erasedThrough(r pebble.Reader, shard uint64, grain []byte) (uint64, error) {
+func erasedThrough(r pebbledb.Reader, shard uint64, grain []byte) (uint64, error) {
 	through, _, err := newestErasure(r, shard, grain)
 	return through, err
 }

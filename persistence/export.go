@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/granary-dev/granary/internal/entry"
+	"github.com/granary-dev/granary/persistence/pebbledb"
 )
 
 // exportPageBytes are read through one iterator, so that a slow consumer pins no memtable.
@@ -39,7 +40,7 @@ type Export struct {
 	Segments []entry.Segment
 
 	shard uint64
-	snap  *pebble.EventuallyFileOnlySnapshot
+	snap  pebbledb.Snapshot
 }
 
 // Export may be called from any goroutine. Close the result before the store.
@@ -61,7 +62,7 @@ func (s *Store) Export(shard uint64) (*Export, error) {
 
 // Pages calls fn with all pairs in key order, a few at a time.
 func (e *Export) Pages(fn func([]Pair) error) error {
-	if e.snap == nil {
+	if e.snap.IsZero() {
 		return nil
 	}
 	lower, upper := span(e.shard)
@@ -73,7 +74,7 @@ func (e *Export) Pages(fn func([]Pair) error) error {
 
 // Close releases the checkpoint.
 func (e *Export) Close() error {
-	if e.snap == nil {
+	if e.snap.IsZero() {
 		return nil
 	}
 	return e.snap.Close()
@@ -117,7 +118,7 @@ func (s *Store) Import(shard uint64, pairs []Pair) error {
 	return b.Commit(pebble.NoSync)
 }
 
-func eachPage(r pebble.Reader, lower, upper []byte, fn func([]Pair) error) error {
+func eachPage(r pebbledb.Reader, lower, upper []byte, fn func([]Pair) error) error {
 	for {
 		page, err := readPage(r, lower, upper)
 		if err != nil || len(page) == 0 {
@@ -130,7 +131,7 @@ func eachPage(r pebble.Reader, lower, upper []byte, fn func([]Pair) error) error
 	}
 }
 
-func readPage(r pebble.Reader, lower, upper []byte) (page []Pair, err error) {
+func readPage(r pebbledb.Reader, lower, upper []byte) (page []Pair, err error) {
 	it, err := r.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
 	if err != nil {
 		return nil, err

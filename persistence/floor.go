@@ -7,11 +7,11 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/cockroachdb/pebble/v2"
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/granary-dev/granary/internal/entry"
 	"github.com/granary-dev/granary/persistence/journal"
+	"github.com/granary-dev/granary/persistence/pebbledb"
 )
 
 // ErrBelowFloor is returned for a record that only the archive has.
@@ -44,7 +44,7 @@ func (f *floorState) append(v []byte) []byte {
 	return append(append(v, 0), f.pruneFrom...)
 }
 
-func loadFloorState(r pebble.Reader, shard uint64) (s floorState, found bool, err error) {
+func loadFloorState(r pebbledb.Reader, shard uint64) (s floorState, found bool, err error) {
 	v, err := read(r, key(shard, keyFloor))
 	if err != nil || v == nil {
 		return s, false, err
@@ -57,7 +57,7 @@ func loadFloorState(r pebble.Reader, shard uint64) (s floorState, found bool, er
 	return s, true, nil
 }
 
-func loadFloor(r pebble.Reader, shard uint64) (Boundary, error) {
+func loadFloor(r pebbledb.Reader, shard uint64) (Boundary, error) {
 	s, _, err := loadFloorState(r, shard)
 	return s.Boundary, err
 }
@@ -70,7 +70,7 @@ func (x *Index) Floor() Boundary { return x.floor.Boundary }
 
 // logScan reads committed entries from the local log.
 type logScan struct {
-	from    pebble.Reader
+	from    pebbledb.Reader
 	shard   uint64
 	lineage func(index uint64) uint64
 }

@@ -5,9 +5,8 @@ import (
 	"math"
 	"slices"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"github.com/granary-dev/granary/internal/entry"
+	"github.com/granary-dev/granary/persistence/pebbledb"
 )
 
 // floorStep pins what is still needed of the entries that the floor passes. It depends only on the log and on keys
@@ -20,7 +19,7 @@ type floorStep struct {
 	unlisted  passedGrain
 	producers map[string]*Producer
 	receipts  map[string][]byte // of the current entry, by key
-	states    *pebble.Iterator  // over the stored states, during pinStates
+	states    pebbledb.Iterator // over the stored states, during pinStates
 
 	entries     map[uint64][]byte
 	directories map[uint64]*entry.Directory

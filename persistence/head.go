@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/granary-dev/granary/internal/entry"
+	"github.com/granary-dev/granary/persistence/pebbledb"
 )
 
 // Head is what is known of a grain without reading its records.
@@ -99,7 +100,7 @@ func (x *Heads) drop(grain string) {
 }
 
 // write adds the changed heads that PutState has not written to a checkpoint.
-func (x *Heads) write(b *pebble.Batch) {
+func (x *Heads) write(b pebbledb.Batch) {
 	// Neighbours are cheaper to insert into the memtable.
 	clear(x.listed) // it refers to the order of the slots
 	slices.SortFunc(x.slots, func(a, b *headSlot) int { return strings.Compare(a.grain, b.grain) })

@@ -11,14 +11,20 @@ import (
 type changedNames struct {
 	// seen counts the slots that it covers.
 	seen   int
-	sorted btree.Set[string]
+	sorted sortedNames
+}
+
+// sortedNames is a B-tree. It is an interface so that each package that uses [Heads] does not compile the tree again.
+type sortedNames interface {
+	Insert(name string)
+	Ascend(from string, yield func(name string) bool)
 }
 
 // changedOf takes what the names of a kind's grains start with. The result may include dropped grains.
-func (x *Heads) changedOf(base string) *btree.Set[string] {
+func (x *Heads) changedOf(base string) sortedNames {
 	names := x.listed[base]
 	if names == nil {
-		names = &changedNames{}
+		names = &changedNames{sorted: &btree.Set[string]{}}
 		x.listed[base] = names
 	}
 	for ; names.seen < len(x.slots); names.seen++ {
@@ -26,7 +32,7 @@ func (x *Heads) changedOf(base string) *btree.Set[string] {
 			names.sorted.Insert(grain)
 		}
 	}
-	return &names.sorted
+	return names.sorted
 }
 
 // appendChanged appends the first changed grains of a kind from one name up to but excluding another.

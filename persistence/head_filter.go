@@ -5,6 +5,8 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/granary-dev/granary/persistence/pebbledb"
 )
 
 // After each missesPerStep loads that found no head, the filter reads headsPerStep keys. Filling it therefore costs
@@ -51,7 +53,7 @@ func (x *Heads) miss() {
 	}
 }
 
-func (f *headFilter) read(db pebble.Reader, prefix []byte) error {
+func (f *headFilter) read(db pebbledb.Reader, prefix []byte) error {
 	it, err := db.NewIter(&pebble.IterOptions{LowerBound: f.next, UpperBound: successor(prefix)})
 	if err != nil {
 		return err

@@ -5,9 +5,9 @@ import (
 	"fmt"
 
 	"github.com/cespare/xxhash/v2"
-	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/granary-dev/granary/internal/entry"
+	"github.com/granary-dev/granary/persistence/pebbledb"
 )
 
 // snapshotTag starts a snapshot in a head. A cached state starts with its seq, which is never 0.
@@ -71,7 +71,7 @@ func (s *headSnapshot) excerpt(grain []byte) []byte {
 }
 
 // storedHeadSnapshot reads a grain's head as of the last checkpoint.
-func storedHeadSnapshot(r pebble.Reader, shard uint64, grain []byte) (headSnapshot, error) {
+func storedHeadSnapshot(r pebbledb.Reader, shard uint64, grain []byte) (headSnapshot, error) {
 	v, err := read(r, append(key(shard, keyHead), grain...))
 	if err != nil || v == nil {
 		return headSnapshot{}, err

@@ -11,6 +11,7 @@ import (
 
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/entry"
+	"github.com/granary-dev/granary/persistence/pebbledb"
 )
 
 const (
@@ -136,7 +137,7 @@ func (x *IDs) write() {
 }
 
 // expire drops the buckets below oldest.
-func (x *IDs) expire(b *pebble.Batch, oldest uint64) {
+func (x *IDs) expire(b pebbledb.Batch, oldest uint64) {
 	mustWrite(b.DeleteRange(idKey(nil, x.shard, 0, 0), idKey(nil, x.shard, oldest, 0), nil))
 	maps.DeleteFunc(x.filters, func(bucket uint64, _ *filter) bool { return bucket < oldest })
 }

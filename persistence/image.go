@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/internal/entry"
+	"github.com/granary-dev/granary/persistence/pebbledb"
 )
 
 // Sizes of an image's parts.
@@ -81,7 +82,7 @@ type Image struct {
 	applied []byte // the value of the key
 	at      applied
 	meta    ImageMeta
-	snap    *pebble.EventuallyFileOnlySnapshot
+	snap    pebbledb.Snapshot
 	written atomic.Uint64
 	stop    chan struct{}
 
@@ -142,7 +143,7 @@ func (s *Store) Image(shard uint64) (*Image, error) {
 		return fail(fmt.Errorf("shard %d: %w", shard, ErrNoImage))
 	}
 	// The truncated log stays on disk until a compaction. Counting it would make a full follower refuse what fits.
-	size, err := s.db.EstimateDiskUsage(logKey(nil, shard, m.at.floor+1), upper)
+	size, err := pebbledb.Unwrap(s.db).EstimateDiskUsage(logKey(nil, shard, m.at.floor+1), upper)
 	if err != nil {
 		return fail(fmt.Errorf("shard %d: cannot estimate its size: %w", shard, damage(err)))
 	}
@@ -289,7 +290,7 @@ func (w *imageWriter) some(lower, upper []byte, check func(k []byte) error) (res
 }
 
 // add puts the key of an iterator into the open table, and ends that when it is full.
-func (w *imageWriter) add(it *pebble.Iterator, check func(k []byte) error) error {
+func (w *imageWriter) add(it pebbledb.Iterator, check func(k []byte) error) error {
 	select {
 	case <-w.image.stop:
 		return ErrImageClosed
@@ -308,7 +309,7 @@ func (w *imageWriter) add(it *pebble.Iterator, check func(k []byte) error) error
 	if w.table == nil {
 		w.out = &chunker{image: w.image, next: w.next}
 		w.out.digest.Reset()
-		w.table = sstable.NewWriter(w.out, w.image.store.tables)
+		w.table = sstable.NewWriter(w.out, tableOptions(w.image.store))
 	}
 	if m := w.image; m.to != m.shard {
 		if k, v, err = handOn(m.shard, m.to, k, v); err != nil {
@@ -444,6 +445,6 @@ func (a *applied) append(v []byte) ([]byte, error) {
 // ShardSize is about how many bytes a shard takes on disk.
 func (s *Store) ShardSize(shard uint64) (uint64, error) {
 	lower, upper := span(shard)
-	size, err := s.db.EstimateDiskUsage(lower, upper)
+	size, err := pebbledb.Unwrap(s.db).EstimateDiskUsage(lower, upper)
 	return size, damage(err)
 }

@@ -262,7 +262,7 @@ func (in *Incoming) inspect(path string) (err error) {
 		return errors.Join(err, file.Close())
 	}
 	ctx := context.Background()
-	r, err := sstable.NewReader(ctx, readable, in.store.reads)
+	r, err := sstable.NewReader(ctx, readable, pebbleOptionsOf(in.store).MakeReaderOptions())
 	if err != nil {
 		return errors.Join(unreadable(err), readable.Close())
 	}
@@ -426,7 +426,7 @@ func (in *Incoming) hard(term, vote uint64) error {
 	if err != nil {
 		return err
 	}
-	w := sstable.NewWriter(objstorageprovider.NewFileWritable(f), in.store.tables)
+	w := sstable.NewWriter(objstorageprovider.NewFileWritable(f), tableOptions(in.store))
 	err = w.Set(key(in.shard, keyHard), appendUvs(nil, term, vote, in.meta.Index))
 	if err = errors.Join(err, w.Close()); err != nil {
 		return err

@@ -19,6 +19,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/internal/entry"
+	"github.com/granary-dev/granary/persistence/pebbledb"
 	"github.com/granary-dev/granary/test/testkit"
 )
 
@@ -54,7 +55,7 @@ func forge(t failer, s *Store, shard uint64, applied []byte, keys []kv) (all [][
 		before := len(all)
 		c := &chunker{image: m, next: func(c []byte) error { all = append(all, bytes.Clone(c)); return nil }}
 		c.digest.Reset()
-		w := sstable.NewWriter(c, s.tables)
+		w := sstable.NewWriter(c, tableOptions(s))
 		n := 0
 		for _, e := range keys {
 			if (e.k[8] == keyLog) == log {
@@ -601,7 +602,7 @@ func TestImagesAtOnce(t *testing.T) {
 				return
 			default:
 			}
-			for _, db := range []*pebble.DB{source.db, s.db} {
+			for _, db := range []pebbledb.DB{source.db, s.db} {
 				if err := db.Set(binary.BigEndian.AppendUint64(key(MetaShard, keyLog), n), make([]byte, 1000), pebble.Sync); err != nil {
 					t.Error(err)
 					return

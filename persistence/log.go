@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/internal/entry"
+	"github.com/granary-dev/granary/persistence/pebbledb"
 )
 
 // Log is the Raft log of one shard: it implements [raft.Storage] over the log, hard and applied keys. It belongs to the
@@ -348,7 +349,7 @@ func (l *Log) cached(i uint64) *raftpb.Entry {
 }
 
 // Append adds entries to a batch. An entry at an index that is taken replaces it and all behind it.
-func (l *Log) Append(b *pebble.Batch, entries []*raftpb.Entry) error {
+func (l *Log) Append(b pebbledb.Batch, entries []*raftpb.Entry) error {
 	if len(entries) == 0 {
 		return nil
 	}
@@ -413,7 +414,7 @@ func (l *Log) forget(n int) (bytes int) {
 }
 
 // SetHard adds a hard state to a batch.
-func (l *Log) SetHard(b *pebble.Batch, term, vote, commit uint64) error {
+func (l *Log) SetHard(b pebbledb.Batch, term, vote, commit uint64) error {
 	l.hard = &raftpb.HardState{Term: &term, Vote: &vote, Commit: &commit}
 	return b.Set(key(l.shard, keyHard), appendUvs(nil, term, vote, commit), nil)
 }

@@ -6,9 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"github.com/granary-dev/granary/internal/entry"
+	"github.com/granary-dev/granary/persistence/pebbledb"
 )
 
 // Era is a part of a shard's journal: from an index on, the turns of a kind ran by one version of its logic.
@@ -97,7 +96,7 @@ func (l *logic) append(v []byte) []byte {
 	return v
 }
 
-func (x *LogicVersions) write(b *pebble.Batch) {
+func (x *LogicVersions) write(b pebbledb.Batch) {
 	k, v := x.keyBuf, x.valueBuf
 	for kind, l := range x.kinds {
 		k = append(appendPrefix(k[:0], x.shard, keyLogic), kind...)

@@ -8,9 +8,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"github.com/granary-dev/granary/internal/entry"
+	"github.com/granary-dev/granary/persistence/pebbledb"
 )
 
 // Manifest lists the sealed segments of a shard. Its slice and map must not be changed.
@@ -32,7 +31,7 @@ func segmentKey(shard, first uint64) []byte {
 }
 
 // loadManifestHeader returns the manifest without its segments.
-func loadManifestHeader(r pebble.Reader, shard uint64) (Manifest, error) {
+func loadManifestHeader(r pebbledb.Reader, shard uint64) (Manifest, error) {
 	v, err := read(r, key(shard, keyManifest))
 	if err != nil || v == nil {
 		return Manifest{}, err
@@ -46,7 +45,7 @@ func loadManifestHeader(r pebble.Reader, shard uint64) (Manifest, error) {
 	return Manifest{Version: c.Version, Sealed: sealed, ErasedThrough: c.ErasedThrough, Marks: c.Marks}, nil
 }
 
-func loadManifest(r pebble.Reader, shard uint64) (Manifest, error) {
+func loadManifest(r pebbledb.Reader, shard uint64) (Manifest, error) {
 	m, err := loadManifestHeader(r, shard)
 	if err != nil {
 		return m, err

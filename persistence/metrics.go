@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/granary-dev/granary/persistence/pebbledb"
 )
 
 // metricsTimeout is how long [Store.RecentMetrics] waits for one reading.
@@ -39,7 +41,7 @@ func (s *Store) RecentMetrics() *pebble.Metrics {
 }
 
 // start begins a reading unless one is in progress.
-func (r *metricsReader) start(db *pebble.DB) (done <-chan struct{}, deadline time.Time) {
+func (r *metricsReader) start(db pebbledb.DB) (done <-chan struct{}, deadline time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.done == nil && !r.closed {

@@ -21,6 +21,7 @@ import (
 	"github.com/granary-dev/granary/internal/entry"
 	"github.com/granary-dev/granary/internal/fdlimit"
 	"github.com/granary-dev/granary/persistence/datadir"
+	"github.com/granary-dev/granary/persistence/pebbledb"
 	"github.com/granary-dev/granary/persistence/private"
 )
 
@@ -86,13 +87,12 @@ type Store struct {
 
 	archive atomic.Pointer[archiveTier]
 
-	db      *pebble.DB
-	cache   *pebble.Cache
+	db      pebbledb.DB
+	cache   interface{ Unref() } // a *pebble.Cache; package pebbledb says why its type is hidden
 	lock    *pebble.Lock
 	tracker *datadir.Tracker
 	shards  int
-	tables  sstable.WriterOptions // by which tables are written that others take in
-	reads   sstable.ReaderOptions
+	options any // see pebbleOptionsOf
 	dir     string
 	fs      vfs.FS
 	opened  *room
@@ -255,15 +255,14 @@ func Open(o Options) (*Store, error) {
 	}
 	throttle.db.Store(db)
 	s := &Store{
-		db: db, cache: cache, lock: lock, tracker: tracker, dir: o.Dir, fs: o.FS, found: found, walFS: walFS,
+		db: pebbledb.Wrap(db), options: p, cache: cache, lock: lock, tracker: tracker,
+		dir: o.Dir, fs: o.FS, found: found, walFS: walFS,
 		tail: o.TailBytes, inline: o.InlineBytes, reserve: o.ReserveBytes, imageTable: imageTable, imageRead: imageRead,
 		opened:      &room{limit: o.OpenedBytes, of: map[uint64]int{}},
 		compactions: throttle.compactions, pacer: throttle.pacer, spans: spans, manifest: manifest,
 		Crashed: checked.Crashed,
 	}
 	s.metrics.last = db.Metrics()
-	s.tables, s.reads = p.MakeWriterOptions(len(p.Levels)-1, db.TableFormat()), p.MakeReaderOptions()
-	s.tables.Compression = snapshotCompression()
 	if err = tracker.Start(); err == nil {
 		err = s.identify(o)
 	}
@@ -272,6 +271,16 @@ func Open(o Options) (*Store, error) {
 		return nil, fmt.Errorf("data directory %s: %w", o.Dir, err)
 	}
 	return s, nil
+}
+
+func pebbleOptionsOf(s *Store) *pebble.Options { return s.options.(*pebble.Options) }
+
+// tableOptions are those of the tables that are written for a store to ingest.
+func tableOptions(s *Store) sstable.WriterOptions {
+	p := pebbleOptionsOf(s)
+	o := p.MakeWriterOptions(len(p.Levels)-1, pebbledb.Unwrap(s.db).TableFormat())
+	o.Compression = snapshotCompression()
+	return o
 }
 
 func notOpened(dir string, err error) error {
@@ -388,7 +397,7 @@ func damage(err error) error {
 }
 
 // NewBatch returns an empty batch of writes.
-func (s *Store) NewBatch() *pebble.Batch { return s.db.NewBatch() }
+func (s *Store) NewBatch() pebbledb.Batch { return s.db.NewBatch() }
 
 // Damaged is the damage in a table that the store met while it rewrote its tables, nil if it met none. From then on it
 // rewrites none, and new events must be refused before it has no room for them; reads of what is whole go on. It stays so

@@ -19,6 +19,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/granary-dev/granary/persistence/pebbledb"
 )
 
 func newRand(seed uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, 0)) }
@@ -310,7 +312,7 @@ func TestOnlyTheLastLevelAndRaftSnapshotsAreCompressed(t *testing.T) {
 	if err == nil {
 		first := raftEntry(1, 1, "")
 		err = errors.Join(openLog(t, s).Append(b, []*raftpb.Entry{first}), b.Commit(pebble.NoSync),
-			x.Apply(first, nil), x.Checkpoint(0, 0), s.db.Compact(t.Context(), key(1, 0), key(2, 0), false))
+			x.Apply(first, nil), x.Checkpoint(0, 0), pebbledb.Unwrap(s.db).Compact(t.Context(), key(1, 0), key(2, 0), false))
 	}
 	if err != nil {
 		t.Fatal(err)

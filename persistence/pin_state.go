@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/granary-dev/granary/internal/entry"
+	"github.com/granary-dev/granary/persistence/pebbledb"
 )
 
 // passedGrain is a grain with records in a floor step.
@@ -69,7 +70,7 @@ func (s *floorStep) pinStates() error {
 	return nil
 }
 
-func (s *floorStep) pinState(snaps, pins *pebble.Iterator, g *passedGrain) error {
+func (s *floorStep) pinState(snaps, pins pebbledb.Iterator, g *passedGrain) error {
 	x := s.x
 	base, err := s.chooseBase(snaps, g)
 	if err != nil {
@@ -89,7 +90,7 @@ func (s *floorStep) pinState(snaps, pins *pebble.Iterator, g *passedGrain) error
 }
 
 // keepOnlyHead removes the keys that the snapshot in a grain's head supersedes. listed is its last snap key, if any.
-func (s *floorStep) keepOnlyHead(pins *pebble.Iterator, g *passedGrain, listed, inHead SnapshotPointer) error {
+func (s *floorStep) keepOnlyHead(pins pebbledb.Iterator, g *passedGrain, listed, inHead SnapshotPointer) error {
 	x := s.x
 	if inHead.Index > s.to {
 		x.Pins.covered[string(g.name)] = inHead
@@ -101,7 +102,7 @@ func (s *floorStep) keepOnlyHead(pins *pebble.Iterator, g *passedGrain, listed, 
 	return s.unpin(pins, pinKey(x.shard, g.name, pinLast, 0), pinKey(x.shard, g.name, pinReminder, 0))
 }
 
-func (s *floorStep) unpin(pins *pebble.Iterator, lower, upper []byte) error {
+func (s *floorStep) unpin(pins pebbledb.Iterator, lower, upper []byte) error {
 	pins.SetBounds(lower, upper)
 	for pins.First(); pins.Valid(); pins.Next() {
 		s.x.remove(pins.Key())
@@ -110,7 +111,7 @@ func (s *floorStep) unpin(pins *pebble.Iterator, lower, upper []byte) error {
 }
 
 // chooseBase returns the grain's first snapshot above the new floor, or else its newest, and unlists the older ones.
-func (s *floorStep) chooseBase(snaps *pebble.Iterator, g *passedGrain) (base SnapshotPointer, err error) {
+func (s *floorStep) chooseBase(snaps pebbledb.Iterator, g *passedGrain) (base SnapshotPointer, err error) {
 	x := s.x
 	replace := func(newer SnapshotPointer) {
 		if base.Index != 0 {
@@ -133,7 +134,7 @@ func (s *floorStep) chooseBase(snaps *pebble.Iterator, g *passedGrain) (base Sna
 }
 
 // seekSnapshot moves an iterator to a grain's first stored snapshot from a seq on, and reports whether there is one.
-func seekSnapshot(it *pebble.Iterator, shard uint64, grain []byte, seq uint64) bool {
+func seekSnapshot(it pebbledb.Iterator, shard uint64, grain []byte, seq uint64) bool {
 	it.SetBounds(snapKey(shard, grain, seq), snapKey(shard, grain, math.MaxUint64))
 	return it.First()
 }

@@ -4,9 +4,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"github.com/granary-dev/granary/internal/entry"
+	"github.com/granary-dev/granary/persistence/pebbledb"
 )
 
 // RecentRuns is how many of a producer's newest entries a shard remembers, to answer a duplicate with its first result.
@@ -92,7 +91,7 @@ func (x *Producers) applyExpiry(r *entry.Record) error {
 	return x.removePrefix(producerReceipts(nil, x.shard, r.Producer), nil)
 }
 
-func (x *Producers) write(b *pebble.Batch) {
+func (x *Producers) write(b pebbledb.Batch) {
 	k, v := x.keyBuf, x.valueBuf
 	for id, p := range x.changed {
 		k = append(appendPrefix(k[:0], x.shard, keyProducer), id...)

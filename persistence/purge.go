@@ -12,6 +12,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/granary-dev/granary/persistence/pebbledb"
 )
 
 const (
@@ -135,7 +137,7 @@ func (s *Store) compact(ctx context.Context, first, last uint64) error {
 
 // compactShards compacts a range of shards until the last level hides no deleted data.
 func (s *Store) compactShards(ctx context.Context, first, last uint64) error {
-	before, err := s.db.SSTables()
+	before, err := pebbledb.Unwrap(s.db).SSTables()
 	if err != nil {
 		return err
 	}
@@ -147,7 +149,7 @@ func (s *Store) compactShards(ctx context.Context, first, last uint64) error {
 		if err := s.compact(ctx, first, last); err != nil {
 			return err
 		}
-		levels, err := s.db.SSTables(pebble.WithProperties(), pebble.WithKeyRangeFilter(bigEndian(first), key(last, 0xff)))
+		levels, err := pebbledb.Unwrap(s.db).SSTables(pebble.WithProperties(), pebble.WithKeyRangeFilter(bigEndian(first), key(last, 0xff)))
 		if err != nil {
 			return err
 		}
@@ -172,7 +174,7 @@ func (s *Store) rewriteVirtual(ctx context.Context) error {
 		return err
 	}
 	for range 1 + purgePasses*len(old) {
-		levels, err := s.db.SSTables()
+		levels, err := pebbledb.Unwrap(s.db).SSTables()
 		tables := slices.Concat(levels...)
 		i := slices.IndexFunc(tables, func(t pebble.SSTableInfo) bool {
 			return t.Virtual && slices.Contains(old, fileOf(t))
@@ -214,7 +216,7 @@ func shardOfKey(k pebble.InternalKey) uint64 {
 // awaitDeletion waits until each of the files is deleted or is a live table.
 func (s *Store) awaitDeletion(ctx context.Context, names []string) error {
 	for range purgePolls {
-		levels, err := s.db.SSTables()
+		levels, err := pebbledb.Unwrap(s.db).SSTables()
 		if err != nil {
 			return err
 		}

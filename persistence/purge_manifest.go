@@ -13,6 +13,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/objstorage/objstorageprovider"
 	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/granary-dev/granary/persistence/pebbledb"
 )
 
 const (
@@ -58,10 +60,10 @@ func (s *Store) addAndRemoveTables(ctx context.Context, tables, keyPadding int) 
 			return err
 		}
 	}
-	if err := s.db.Ingest(ctx, paths); err != nil {
+	if err := pebbledb.Unwrap(s.db).Ingest(ctx, paths); err != nil {
 		return err
 	}
-	return s.db.Excise(ctx, pebble.KeyRange{Start: key(fillerShard, 0), End: key(fillerShard, maxFillers)})
+	return pebbledb.Unwrap(s.db).Excise(ctx, pebble.KeyRange{Start: key(fillerShard, 0), End: key(fillerShard, maxFillers)})
 }
 
 func (s *Store) writeDeletionTable(path string, key []byte) error {
@@ -69,7 +71,7 @@ func (s *Store) writeDeletionTable(path string, key []byte) error {
 	if err != nil {
 		return err
 	}
-	w := sstable.NewWriter(objstorageprovider.NewFileWritable(f), s.tables)
+	w := sstable.NewWriter(objstorageprovider.NewFileWritable(f), tableOptions(s))
 	return errors.Join(w.Delete(key), w.Close())
 }
 

@@ -8,6 +8,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/granary-dev/granary/persistence/pebbledb"
 )
 
 // Pebble rotates its MANIFEST later the more tables it has, so the other shard gets none or many.
@@ -20,7 +22,7 @@ func TestPurgeRemovesKeysFromManifest(t *testing.T) {
 			for i := range tables {
 				kept := append(key(2, keyState), rowKey(i)...)
 				noError(t, s.db.Set(kept, nil, pebble.NoSync))
-				noError(t, s.db.Compact(t.Context(), kept, successor(kept), false))
+				noError(t, pebbledb.Unwrap(s.db).Compact(t.Context(), kept, successor(kept), false))
 			}
 			w, erased := &scribe{Index: ask(s), t: t}, append(key(1, keyState), secret...)
 			for range 2 {
@@ -43,7 +45,7 @@ func TestPurgeRemovesKeysFromManifest(t *testing.T) {
 			if got := len(keysOf(t, s, 2)); got < tables {
 				t.Errorf("%d of %d keys remain after a crash", got, tables)
 			}
-			levels, err := s.db.SSTables(pebble.WithKeyRangeFilter(bigEndian(MetaShard+1), bigEndian(1<<64-1)))
+			levels, err := pebbledb.Unwrap(s.db).SSTables(pebble.WithKeyRangeFilter(bigEndian(MetaShard+1), bigEndian(1<<64-1)))
 			noError(t, err)
 			if left := slices.Concat(levels...); len(left) > 0 {
 				t.Errorf("%d tables remain after the last shard", len(left))

@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/granary-dev/granary/internal/entry"
+	"github.com/granary-dev/granary/persistence/pebbledb"
 )
 
 // Ends of a replica: the first field of a quarantine key's value.
@@ -46,7 +47,7 @@ func (s *Store) Quarantine(shard, replica uint64, reason string) error {
 	return nil
 }
 
-func (s *Store) over(b *pebble.Batch, shard, replica, how uint64, reason string) error {
+func (s *Store) over(b pebbledb.Batch, shard, replica, how uint64, reason string) error {
 	if err := s.holds(shard); err != nil {
 		return err
 	}
@@ -81,7 +82,7 @@ func (s *Store) drop(shard, replica, little uint64) error {
 	s.opened.take(shard, 0)
 	// Gone already. Much is given back at once, without rewriting tables; little is left to the next compactions, because to excise it all
 	// that is in memory must be written first. Damaged blocks are taken out of their way.
-	if size, err := s.db.EstimateDiskUsage(lower, upper); err == nil && size < little && why == "" && s.Damaged() == nil {
+	if size, err := pebbledb.Unwrap(s.db).EstimateDiskUsage(lower, upper); err == nil && size < little && why == "" && s.Damaged() == nil {
 		return nil
 	}
 	if err := s.excise(nil, lower, upper); err != nil {
@@ -101,7 +102,7 @@ func (s *Store) excise(tables []string, lower, upper []byte) error {
 	if err := s.db.Flush(); err != nil {
 		return err
 	}
-	_, err := s.db.IngestAndExcise(context.Background(), tables, nil, nil, pebble.KeyRange{Start: lower, End: upper})
+	_, err := pebbledb.Unwrap(s.db).IngestAndExcise(context.Background(), tables, nil, nil, pebble.KeyRange{Start: lower, End: upper})
 	return err
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/granary-dev/granary/internal/entry"
+	"github.com/granary-dev/granary/persistence/pebbledb"
 )
 
 // TestDrop: a shard that is dropped has no key any more, the other shards have theirs, and its replica is never usable
@@ -117,7 +118,7 @@ func TestDropCrash(t *testing.T) {
 		s := openStore(t, fs)
 		big(t, s, 1, 30, 5)
 		big(t, s, 2, 5, 3)
-		if err := s.db.LogData(nil, pebble.Sync); err != nil {
+		if err := pebbledb.Unwrap(s.db).LogData(nil, pebble.Sync); err != nil {
 			t.Fatal(err)
 		}
 		if flushed {
@@ -264,7 +265,7 @@ func TestDropDamaged(t *testing.T) {
 	if err := errors.Join(s.db.Set(key(1, 0), nil, pebble.Sync), s.db.Set(key(1, 0xff), nil, pebble.Sync), s.db.Flush()); err != nil { // over all of it
 		t.Fatal(err)
 	}
-	if err := s.db.Compact(t.Context(), key(1, 0)[:8], key(3, 0)[:8], false); err == nil || s.Damaged() == nil {
+	if err := pebbledb.Unwrap(s.db).Compact(t.Context(), key(1, 0)[:8], key(3, 0)[:8], false); err == nil || s.Damaged() == nil {
 		t.Errorf("the damage is not met: %v %v", err, s.Damaged())
 	}
 	if err := s.Drop(1, 1); err != nil {
@@ -273,7 +274,7 @@ func TestDropDamaged(t *testing.T) {
 	if err := s.db.Flush(); err != nil { // what is in memory comes first
 		t.Fatal(err)
 	}
-	if size, err := s.db.EstimateDiskUsage(span(1)); err != nil || size != 0 {
+	if size, err := pebbledb.Unwrap(s.db).EstimateDiskUsage(span(1)); err != nil || size != 0 {
 		t.Errorf("%d bytes of it are still on the disk, %v", size, err)
 	}
 	in, err := receive(s, 1, all)
@@ -297,7 +298,7 @@ func TestDropDamaged(t *testing.T) {
 	s.Mended()                                                      // else no table would be rewritten any more
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second) // it waits for ever if the store is not told to go on
 	defer cancel()
-	if err := s.db.Compact(ctx, key(1, 0)[:8], key(3, 0)[:8], false); err != nil || s.Damaged() != nil {
+	if err := pebbledb.Unwrap(s.db).Compact(ctx, key(1, 0)[:8], key(3, 0)[:8], false); err != nil || s.Damaged() != nil {
 		t.Errorf("the tables cannot be rewritten: %v %v", err, s.Damaged())
 	}
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/granary-dev/granary/internal/entry"
 	"github.com/granary-dev/granary/persistence/datadir"
+	"github.com/granary-dev/granary/persistence/pebbledb"
 	"github.com/granary-dev/granary/persistence/private"
 )
 
@@ -109,7 +110,7 @@ func (r *Recovery) Identity() Identity {
 	return id
 }
 
-func (r *Recovery) withPebble(readOnly bool, fn func(*pebble.DB) error) error {
+func (r *Recovery) withPebble(readOnly bool, fn func(pebbledb.DB) error) error {
 	o := Options{FS: r.dir.FS, Logger: slog.New(slog.DiscardHandler), Fatal: func(msg string) { panic(msg) }}
 	p := pebbleOptions(o, nil, r.lock, &damageFound{})
 	p.ReadOnly, p.ErrorIfNotExists, p.DisableAutomaticCompactions = readOnly, true, true
@@ -117,11 +118,11 @@ func (r *Recovery) withPebble(readOnly bool, fn func(*pebble.DB) error) error {
 	if err != nil {
 		return openDamage(err)
 	}
-	return errors.Join(fn(db), db.Close())
+	return errors.Join(fn(pebbledb.Wrap(db)), db.Close())
 }
 
 func (r *Recovery) storedIdentity() (id Identity, err error) {
-	err = r.withPebble(true, func(db *pebble.DB) error {
+	err = r.withPebble(true, func(db pebbledb.DB) error {
 		v, err := (&Store{db: db}).get(key(0, keyNode))
 		if err != nil || v == nil {
 			return err
@@ -168,7 +169,7 @@ func (r *Recovery) Salvage(ctx context.Context) ([]string, error) {
 		if err != nil {
 			return err
 		}
-		return r.withPebble(false, func(db *pebble.DB) error { return db.Set(key(0, keyNode), raw, pebble.Sync) })
+		return r.withPebble(false, func(db pebbledb.DB) error { return db.Set(key(0, keyNode), raw, pebble.Sync) })
 	})
 	if err == nil {
 		_, err = r.storedIdentity() // fails if a table is missing

@@ -19,6 +19,7 @@ import (
 	"github.com/granary-dev/granary/internal/entry"
 	"github.com/granary-dev/granary/persistence/chunk"
 	"github.com/granary-dev/granary/persistence/datadir"
+	"github.com/granary-dev/granary/persistence/pebbledb"
 	"github.com/granary-dev/granary/persistence/verify"
 )
 
@@ -36,7 +37,7 @@ func smallStore(fs vfs.FS) Options {
 func rowKey(i int) []byte { return fmt.Appendf(nil, "row%06d", i) }
 
 // writeRow syncs a batch that is larger than a WAL block, which makes Pebble's own synced offset lag.
-func writeRow(db *pebble.DB, i int) error {
+func writeRow(db pebbledb.DB, i int) error {
 	return db.Set(rowKey(i), bytes.Repeat([]byte{0xa5}, 40_000), pebble.Sync)
 }
 

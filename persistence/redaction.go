@@ -8,9 +8,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"github.com/granary-dev/granary/internal/entry"
+	"github.com/granary-dev/granary/persistence/pebbledb"
 	"github.com/granary-dev/granary/persistence/segment"
 )
 
@@ -120,7 +119,7 @@ func (e Erasure) Mark(index uint64, r *entry.Record) bool {
 }
 
 // apply makes a record of the erasure's grain what the rewrite of its segment will.
-func (e Erasure) apply(db pebble.Reader, shard, index uint64, r *entry.Record) error {
+func (e Erasure) apply(db pebbledb.Reader, shard, index uint64, r *entry.Record) error {
 	if !e.redacts(index) {
 		return nil
 	}
@@ -198,7 +197,7 @@ func (s *Store) Replacements(shard, first, last uint64) (Replacements, error) {
 	return loadReplacements(s.db, shard, first, last)
 }
 
-func scanReplacements(db pebble.Reader, shard, first, last uint64, fn func(value []byte) error) error {
+func scanReplacements(db pebbledb.Reader, shard, first, last uint64, fn func(value []byte) error) error {
 	return scanFrom(db, replacementPrefix(shard), bigEndian(first), func(rest, v []byte) error {
 		if bytes.Compare(rest, bigEndian(last+1)) >= 0 {
 			return errStop
@@ -207,7 +206,7 @@ func scanReplacements(db pebble.Reader, shard, first, last uint64, fn func(value
 	})
 }
 
-func hasReplacement(db pebble.Reader, shard, first, last uint64, matches func(*entry.Record) bool,
+func hasReplacement(db pebbledb.Reader, shard, first, last uint64, matches func(*entry.Record) bool,
 ) (found bool, _ error) {
 	err := scanReplacements(db, shard, first, last, func(v []byte) error {
 		_, p, err := decodeReplacement(v)
@@ -220,7 +219,7 @@ func hasReplacement(db pebble.Reader, shard, first, last uint64, matches func(*e
 	return found, err
 }
 
-func loadReplacements(db pebble.Reader, shard, first, last uint64) (Replacements, error) {
+func loadReplacements(db pebbledb.Reader, shard, first, last uint64) (Replacements, error) {
 	all := Replacements{}
 	return all, scanReplacements(db, shard, first, last, func(v []byte) error {
 		_, p, err := decodeReplacement(bytes.Clone(v))
@@ -233,7 +232,7 @@ func loadReplacements(db pebble.Reader, shard, first, last uint64) (Replacements
 }
 
 // replaceRedacted applies the pending replacements to some entries in journal order, unless the filter is zero.
-func replaceRedacted(db pebble.Reader, shard uint64, filter Filter, entries []*entry.Reader) error {
+func replaceRedacted(db pebbledb.Reader, shard uint64, filter Filter, entries []*entry.Reader) error {
 	if len(entries) == 0 || filter.isZero() {
 		return nil
 	}

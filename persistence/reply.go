@@ -5,9 +5,8 @@ import (
 	"fmt"
 	"maps"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"github.com/granary-dev/granary/internal/entry"
+	"github.com/granary-dev/granary/persistence/pebbledb"
 )
 
 // Replies is the family of reply keys: where the answers to events with a deferred reply are. They expire with [IDs].
@@ -69,7 +68,7 @@ func (x *Replies) dropAdded(match func(name string) bool) {
 	maps.DeleteFunc(x.added, func(name string, _ replyAt) bool { return match(name) })
 }
 
-func (x *Replies) write(b *pebble.Batch) {
+func (x *Replies) write(b pebbledb.Batch) {
 	k, v := x.keyBuf, x.valueBuf
 	for rest, at := range x.added {
 		k = append(replyKey(k[:0], x.shard, uint64(at.time/bucketMicros)), rest...)
@@ -79,7 +78,7 @@ func (x *Replies) write(b *pebble.Batch) {
 }
 
 // expire drops the buckets below oldest.
-func (x *Replies) expire(b *pebble.Batch, oldest uint64) {
+func (x *Replies) expire(b pebbledb.Batch, oldest uint64) {
 	mustWrite(b.DeleteRange(replyKey(nil, x.shard, 0), replyKey(nil, x.shard, oldest), nil))
 }
 

@@ -3,9 +3,8 @@ package persistence
 import (
 	"encoding/binary"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"github.com/granary-dev/granary/internal/entry"
+	"github.com/granary-dev/granary/persistence/pebbledb"
 )
 
 // Mark is the place of one send: the effect of a record. It orders what a target took in from a source.
@@ -54,7 +53,7 @@ func (x *Inbox) note(r *entry.Record) {
 	x.changed[r.Cause.Lineage] = true
 }
 
-func (x *Inbox) write(b *pebble.Batch) {
+func (x *Inbox) write(b pebbledb.Batch) {
 	k, v := x.keyBuf, x.valueBuf
 	for lineage := range x.changed {
 		m := x.marks[lineage]
@@ -88,7 +87,7 @@ func (x *Outbox) Delivered() uint64 { return x.delivered }
 // Raise records that all sends up to an index were delivered. The next checkpoint stores it.
 func (x *Outbox) Raise(index uint64) { x.delivered = max(x.delivered, min(index, x.at.index)) }
 
-func (x *Outbox) write(b *pebble.Batch, delivered uint64) {
+func (x *Outbox) write(b pebbledb.Batch, delivered uint64) {
 	x.delivered = max(delivered, x.floor.Index) // the floor passes only delivered sends
 	mustWrite(b.Set(key(x.shard, keyOutbox), appendUvs(x.valueBuf[:0], x.delivered), nil))
 }

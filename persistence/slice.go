@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/granary-dev/granary/internal/entry"
+	"github.com/granary-dev/granary/persistence/pebbledb"
 )
 
 // Limits of what is read of a shard to be compared with its other replicas. They are the same on all nodes of a cluster:
@@ -41,7 +42,7 @@ type Slice struct {
 type Sight struct {
 	shard uint64
 	floor uint64
-	it    *pebble.Iterator // not a snapshot: an image that is installed meanwhile would take its keys away
+	it    pebbledb.Iterator // not a snapshot: an image that is installed meanwhile would take its keys away
 }
 
 // Sight returns the shard as it is now. Whoever wants to compare it calls this right behind a checkpoint.

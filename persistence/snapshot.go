@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/granary-dev/granary/internal/entry"
+	"github.com/granary-dev/granary/persistence/pebbledb"
 )
 
 // SnapshotPointer is where a snapshot is.
@@ -64,7 +65,7 @@ func (x *Snapshots) drop(grain string) error {
 	return x.removePrefix(append(append(key(x.shard, keySnap), grain...), 0), nil)
 }
 
-func (x *Snapshots) write(b *pebble.Batch) {
+func (x *Snapshots) write(b pebbledb.Batch) {
 	v := x.valueBuf
 	for grain, ps := range x.added {
 		for _, p := range ps {

@@ -8,6 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/granary-dev/granary/persistence/datadir"
+	"github.com/granary-dev/granary/persistence/pebbledb"
 )
 
 // Work that frees space may use the reserve, but must leave this many eighths of it. Each step leaves more than the
@@ -130,7 +131,7 @@ func (s *Store) compactTruncated(ctx context.Context, shard uint64) error {
 		return err
 	}
 	first, last := logKey(nil, shard, 0), logKey(nil, shard, truncated.Index)
-	if size, err := s.db.EstimateDiskUsage(first, last); err != nil || size < minReclaimBytes {
+	if size, err := pebbledb.Unwrap(s.db).EstimateDiskUsage(first, last); err != nil || size < minReclaimBytes {
 		return err
 	}
 	return s.compactRange(ctx, first, last)

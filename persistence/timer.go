@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/granary-dev/granary/internal/entry"
+	"github.com/granary-dev/granary/persistence/pebbledb"
 )
 
 // The two families of timer keys.
@@ -214,7 +215,7 @@ func decodeTimer(name, v []byte) (t Timer, err error) {
 }
 
 // write adds what changed to a batch.
-func (x *Timers) write(b *pebble.Batch) error {
+func (x *Timers) write(b pebbledb.Batch) error {
 	var k, v []byte
 	for name, slot := range x.changed {
 		if slot.there && (slot.gone || slot.stored != slot.Due) {

@@ -5,10 +5,10 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"github.com/cockroachdb/pebble/v2"
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/granary-dev/granary/internal/entry"
+	"github.com/granary-dev/granary/persistence/pebbledb"
 )
 
 // Local is the local key: where this replica's log starts, and how much of it waits to be sealed. Replicas may differ
@@ -74,7 +74,7 @@ func decodeLocal(v []byte) (localState, error) {
 	return l, nil
 }
 
-func loadLocal(r pebble.Reader, shard uint64) (localState, error) {
+func loadLocal(r pebbledb.Reader, shard uint64) (localState, error) {
 	v, err := read(r, key(shard, keyLocal))
 	if err != nil || v == nil {
 		return localState{}, err
@@ -82,7 +82,7 @@ func loadLocal(r pebble.Reader, shard uint64) (localState, error) {
 	return decodeLocal(v)
 }
 
-func loadTruncated(r pebble.Reader, shard uint64) (Boundary, error) {
+func loadTruncated(r pebbledb.Reader, shard uint64) (Boundary, error) {
 	l, err := loadLocal(r, shard)
 	return l.truncated, err
 }

@@ -5,18 +5,18 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/cockroachdb/pebble/v2"
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/tracker"
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/persistence"
+	"github.com/granary-dev/granary/persistence/pebbledb"
 )
 
 // Collect adds to b what the groups have to write, and tells whether it must be made durable before the groups can go
 // on: then commit it with a sync and call [Host.Persisted]. Otherwise b may as well wait for the next round.
-func (h *Host) Collect(b *pebble.Batch) (sync bool, err error) {
+func (h *Host) Collect(b pebbledb.Batch) (sync bool, err error) {
 	h.reads.Bytes = maxReads
 	if err := h.goOn(); err != nil {
 		return false, err
@@ -70,7 +70,7 @@ func (h *Host) goOn() error {
 }
 
 // ready handles one Ready of a group.
-func (h *Host) ready(g *group, b *pebble.Batch) (sync bool, err error) {
+func (h *Host) ready(g *group, b pebbledb.Batch) (sync bool, err error) {
 	rd := g.node.Ready()
 	if rd.SoftState != nil || rd.HardState != nil && rd.HardState.GetTerm() != g.term {
 		h.leaderEpoch++
@@ -171,7 +171,7 @@ func (h *Host) post(g *group, m *raftpb.Message) {
 	}
 }
 
-func (h *Host) write(g *group, b *pebble.Batch, m *raftpb.Message) error {
+func (h *Host) write(g *group, b pebbledb.Batch, m *raftpb.Message) error {
 	if entries := m.GetEntries(); len(entries) > 0 {
 		if err := g.log.Append(b, entries); err != nil {
 			return err

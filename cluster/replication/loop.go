@@ -6,6 +6,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/granary-dev/granary/persistence"
+	"github.com/granary-dev/granary/persistence/pebbledb"
 )
 
 // Loop is the commit loop of a node, one round at a time: what all groups have to write goes into one batch with one sync.
@@ -13,7 +14,7 @@ import (
 type Loop struct {
 	host  *Host
 	store *persistence.Store
-	batch *pebble.Batch
+	batch pebbledb.Batch
 }
 
 // NewLoop returns the commit loop of a host over its store.
@@ -55,7 +56,7 @@ func (l *Loop) Collect() (sync bool, err error) { return l.host.Collect(l.batch)
 
 // Append is a sealed batch of log writes.
 type Append struct {
-	batch  *pebble.Batch
+	batch  pebbledb.Batch
 	writes []write
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/persistence"
+	"github.com/granary-dev/granary/persistence/pebbledb"
 )
 
 // bench drives a host by hand: what it wants written is written, and made durable when the test says so.
@@ -22,7 +23,7 @@ type bench struct {
 	fs    *vfs.MemFS
 	store *persistence.Store
 	host  *Host
-	batch *pebble.Batch
+	batch pebbledb.Batch
 	syncs int
 }
 

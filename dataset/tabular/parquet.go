@@ -36,7 +36,7 @@ func (t Table) openParquet(in io.ReaderAt, size, stored int64) (*Table, error) {
 		if err != nil {
 			return unreadable(0, err)
 		}
-		t.readSchema(file)
+		file.readSchema(&t)
 		return nil
 	})
 	if err != nil {
@@ -124,7 +124,7 @@ func (f *parquetFile) readGroup(index int, r *Row, yield func() bool) error {
 				return unreadable(r.Line, errors.Join(err, errors.New("corrupt Parquet data")))
 			}
 			r.reset(r.Line + 1)
-			r.setCells(f)
+			f.setCells(r)
 			return nil
 		})
 		if err != nil || !yield() {
@@ -149,7 +149,7 @@ func (r *Row) takeValues(leaves []*parquetLeaf, row parquet.Row) bool {
 	return len(row) == 0
 }
 
-func (r *Row) setCells(f *parquetFile) {
+func (f *parquetFile) setCells(r *Row) {
 	size := 0
 	for i, leaf := range f.leaves {
 		var items []any
@@ -182,7 +182,7 @@ func (r *Row) setCells(f *parquetFile) {
 }
 
 // hasBinary reports whether any value of a leaf is not UTF-8. Errors are left to the main pass over the file.
-func (t *Table) hasBinary(f *parquetFile, leaf int) (found bool) {
+func (f *parquetFile) hasBinary(t *Table, leaf int) (found bool) {
 	isBinary := func(v parquet.Value) bool { return !v.IsNull() && !utf8.Valid(v.ByteArray()) }
 	buffer := make([]parquet.Value, 256)
 	for group := range f.footer.RowGroups {

@@ -77,18 +77,18 @@ type schemaReader struct {
 }
 
 // readSchema fills in the header.
-func (t *Table) readSchema(file *parquetFile) {
-	s := schemaReader{t, file, map[*parquet.Column]*format.SchemaElement{}}
-	s.index(file.plain.Root())
-	s.members(file.plain.Root(), nil, nil)
-	units := arrowUnits(file.footer.KeyValueMetadata)
-	for i, leaf := range file.leaves {
-		if len(units) == len(file.leaves) && leaf.kind == parquet.Int64 {
+func (f *parquetFile) readSchema(t *Table) {
+	s := schemaReader{t, f, map[*parquet.Column]*format.SchemaElement{}}
+	s.index(f.plain.Root())
+	s.members(f.plain.Root(), nil, nil)
+	units := arrowUnits(f.footer.KeyValueMetadata)
+	for i, leaf := range f.leaves {
+		if len(units) == len(f.leaves) && leaf.kind == parquet.Int64 {
 			leaf.unit = units[i]
 		}
 		t.addLeaf(leaf)
 	}
-	for _, list := range file.lists {
+	for _, list := range f.lists {
 		t.ignoreLeaves(list)
 	}
 }
@@ -177,7 +177,7 @@ func (s schemaReader) leaf(c *parquet.Column, list *parquetList, steps []step) {
 	if logical := c.Type().LogicalType(); logical != nil { // also from the older annotations
 		leaf.logical = logical.Value
 	}
-	leaf.isBinary = sync.OnceValue(func() bool { return leaf.mayBeBinary() && s.table.hasBinary(s.file, leaf.index) })
+	leaf.isBinary = sync.OnceValue(func() bool { return leaf.mayBeBinary() && s.file.hasBinary(s.table, leaf.index) })
 	if list != nil {
 		leaf.name, list.leaves = listItem.ReplaceAllString(leaf.name, ""), append(list.leaves, leaf)
 	}

@@ -111,7 +111,7 @@ type issuer struct {
 	endpoints atomic.Pointer[Endpoints]
 
 	userinfoClient, tokenClient *http.Client
-	profiles                    *lru.Cache[string, cachedProfile]
+	profiles                    lru.Cache[string, cachedProfile]
 	lookups                     singleflight.Group
 }
 

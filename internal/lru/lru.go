@@ -9,8 +9,24 @@ import (
 	"github.com/hashicorp/golang-lru/v2/simplelru"
 )
 
-// Cache is safe for concurrent use.
-type Cache[K comparable, V any] struct {
+// Cache is safe for concurrent use. It is an interface so that only the package that calls [New] compiles it.
+type Cache[K comparable, V any] interface {
+	// ExpireIdle makes a new cache drop values that go unused for one to two such periods. An empty cache has no timer.
+	ExpireIdle(period time.Duration) Cache[K, V]
+	// Get returns the value of a key, or the zero value.
+	Get(key K) (value V)
+	// Put sets the value of a key. The size must be positive and include the key. One over the capacity empties the
+	// cache.
+	Put(key K, value V, size int64)
+	// Delete removes the value of a key, if it has one.
+	Delete(key K)
+	// DeleteFunc removes the values of all matching keys.
+	DeleteFunc(match func(K) bool)
+	// Free returns the unused capacity.
+	Free() int64
+}
+
+type cache[K comparable, V any] struct {
 	mu    sync.Mutex
 	free  int64
 	items *simplelru.LRU[K, *item[V]]
@@ -27,21 +43,19 @@ type item[V any] struct {
 }
 
 // New returns a cache whose values have at most this total size.
-func New[K comparable, V any](capacity int64) *Cache[K, V] {
-	c := &Cache[K, V]{free: capacity}
+func New[K comparable, V any](capacity int64) Cache[K, V] {
+	c := &cache[K, V]{free: capacity}
 	// The library limits only the number of values, and fails only if that limit is not positive.
 	c.items, _ = simplelru.NewLRU(math.MaxInt, func(_ K, evicted *item[V]) { c.free += evicted.size })
 	return c
 }
 
-// ExpireIdle makes a new cache drop values that go unused for one to two such periods. An empty cache has no timer.
-func (c *Cache[K, V]) ExpireIdle(period time.Duration) *Cache[K, V] {
+func (c *cache[K, V]) ExpireIdle(period time.Duration) Cache[K, V] {
 	c.idle = period
 	return c
 }
 
-// Get returns the value of a key, or the zero value.
-func (c *Cache[K, V]) Get(key K) (value V) {
+func (c *cache[K, V]) Get(key K) (value V) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	found, ok := c.items.Get(key)
@@ -52,8 +66,7 @@ func (c *Cache[K, V]) Get(key K) (value V) {
 	return found.value
 }
 
-// Put sets the value of a key. The size must be positive and include the key. One over the capacity empties the cache.
-func (c *Cache[K, V]) Put(key K, value V, size int64) {
+func (c *cache[K, V]) Put(key K, value V, size int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.items.Remove(key)
@@ -67,7 +80,7 @@ func (c *Cache[K, V]) Put(key K, value V, size int64) {
 	}
 }
 
-func (c *Cache[K, V]) sweep() {
+func (c *cache[K, V]) sweep() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, oldest, ok := c.items.GetOldest(); ok && oldest.used < c.sweeps; _, oldest, ok = c.items.GetOldest() {
@@ -80,15 +93,13 @@ func (c *Cache[K, V]) sweep() {
 	}
 }
 
-// Delete removes the value of a key, if it has one.
-func (c *Cache[K, V]) Delete(key K) {
+func (c *cache[K, V]) Delete(key K) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.items.Remove(key)
 }
 
-// DeleteFunc removes the values of all matching keys.
-func (c *Cache[K, V]) DeleteFunc(match func(K) bool) {
+func (c *cache[K, V]) DeleteFunc(match func(K) bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, key := range c.items.Keys() {
@@ -98,8 +109,7 @@ func (c *Cache[K, V]) DeleteFunc(match func(K) bool) {
 	}
 }
 
-// Free returns the unused capacity.
-func (c *Cache[K, V]) Free() int64 {
+func (c *cache[K, V]) Free() int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.free

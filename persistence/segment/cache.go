@@ -4,7 +4,7 @@ import "github.com/granary-dev/granary/internal/lru"
 
 // Cache keeps the most recently used parts of segments in memory. It is safe for concurrent use.
 type Cache struct {
-	items    *lru.Cache[cacheKey, any]
+	items    lru.Cache[cacheKey, any]
 	capacity int64
 }
 

@@ -33,7 +33,15 @@ type Index struct {
 	items map[string]*item
 	// ordered has an entry for each category of each item. So has shuffled for the new items, by a hash of the key.
 	// expiring has the items whose entries change with time, by that time.
-	ordered, shuffled, expiring *btree.BTreeG[entry]
+	ordered, shuffled, expiring tree
+}
+
+// tree is a B-tree. It is an interface so that each package that uses [Index] does not compile the tree again.
+type tree interface {
+	Set(entry) (entry, bool)
+	Delete(entry) (entry, bool)
+	Scan(yield func(entry) bool)
+	Ascend(from entry, yield func(entry) bool)
 }
 
 // item is a [ranking.IndexEntry] with the hashes of its categories.
@@ -64,9 +72,9 @@ func New(definition []byte, at int64) (*Index, error) {
 	if err != nil {
 		return nil, err
 	}
-	tree := func() *btree.BTreeG[entry] { return btree.NewBTreeGOptions(less, btree.Options{NoLocks: true}) }
+	newTree := func() tree { return btree.NewBTreeGOptions(less, btree.Options{NoLocks: true}) }
 	return &Index{indexer: indexer, at: at, items: map[string]*item{},
-		ordered: tree(), shuffled: tree(), expiring: tree()}, nil
+		ordered: newTree(), shuffled: newTree(), expiring: newTree()}, nil
 }
 
 // Prefix starts the grain keys of the items.
@@ -95,11 +103,11 @@ func (x *Index) Set(now int64, grainKey string, state proto.Message) {
 		if last.equal(next) {
 			return
 		}
-		x.forEntries(last, (*btree.BTreeG[entry]).Delete)
+		x.forEntries(last, tree.Delete)
 		delete(x.items, last.key)
 	}
 	if len(next.categories) > 0 || next.until != aggregate.Never {
-		x.forEntries(next, (*btree.BTreeG[entry]).Set)
+		x.forEntries(next, tree.Set)
 		x.items[next.key] = next
 	}
 }
@@ -117,7 +125,7 @@ func (it *item) equal(other *item) bool {
 		slices.Equal(it.categories, other.categories)
 }
 
-func (x *Index) forEntries(it *item, apply func(*btree.BTreeG[entry], entry) (entry, bool)) {
+func (x *Index) forEntries(it *item, apply func(tree, entry) (entry, bool)) {
 	for _, category := range it.categories {
 		apply(x.ordered, entry{category, it.value, it})
 		if it.isNew {

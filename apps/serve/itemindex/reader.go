@@ -30,7 +30,7 @@ const (
 
 // Reader caches the heads of categories for a node. It is safe for concurrent use.
 type Reader struct {
-	heads *lru.Cache[ranking.ItemQuery, *head]
+	heads lru.Cache[ranking.ItemQuery, *head]
 }
 
 // head is the start of a category, merged from all shards.

@@ -43,8 +43,8 @@ type Service struct {
 	grains *shardcall.Grains
 	apps   *registry.Registry
 
-	states *lru.Cache[string, listsState]   // by app
-	parts  *lru.Cache[string, *pb.ListPart] // by grain key
+	states lru.Cache[string, listsState]   // by app
+	parts  lru.Cache[string, *pb.ListPart] // by grain key
 	// packing is set while a call writes new parts.
 	packing atomic.Bool
 }

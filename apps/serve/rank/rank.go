@@ -50,10 +50,10 @@ type Service struct {
 	lists  *lists.Service
 	ingest *ingest.Service
 
-	copies *lru.Cache[copyKey, *aged[*ranking.Copy]]
+	copies lru.Cache[copyKey, *aged[*ranking.Copy]]
 	items  *itemindex.Reader
 	// shared has the last models and lists, by grain.
-	shared *lru.Cache[grains.Ref, *aged[any]]
+	shared lru.Cache[grains.Ref, *aged[any]]
 	// timeouts has the time at which each unresponsive shard last got the full timeout.
 	timeouts sync.Map
 	// generated counts the generated list ids.

@@ -23,9 +23,9 @@ type Service struct {
 	Apps    *registry.Registry
 	Barrier *barrier.Waiter
 
-	versions   *lru.Cache[string, *versionSummary]
-	losses     *lru.Cache[string, *caseLosses]
-	references *lru.Cache[string, referenceLog]
+	versions   lru.Cache[string, *versionSummary]
+	losses     lru.Cache[string, *caseLosses]
+	references lru.Cache[string, referenceLog]
 }
 
 // New returns a service with empty caches.

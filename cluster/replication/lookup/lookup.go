@@ -65,9 +65,9 @@ type Reader struct {
 
 	mu         sync.Mutex
 	kept       map[cacheKey]*keptGrain
-	keptCopies *lru.Cache[cacheKey, *cached]
-	cache      *lru.Cache[cacheKey, *cached]
-	immutable  *lru.Cache[cacheKey, *cached]
+	keptCopies lru.Cache[cacheKey, *cached]
+	cache      lru.Cache[cacheKey, *cached]
+	immutable  lru.Cache[cacheKey, *cached]
 	fetches    map[cacheKey]*fetch
 	lanes      map[uint64]*lane // by shard
 	// responses has each grain's last one, for the calls that are degraded later.
@@ -83,7 +83,7 @@ func NewReader(cfg Config, shards Shards) *Reader {
 		kept:      map[cacheKey]*keptGrain{}, keptCopies: lru.New[cacheKey, *cached](keptBytes)}
 }
 
-func (r *Reader) cacheOf(key cacheKey) *lru.Cache[cacheKey, *cached] {
+func (r *Reader) cacheOf(key cacheKey) lru.Cache[cacheKey, *cached] {
 	switch k := r.kept[key]; {
 	case key.immutable:
 		return r.immutable

@@ -12,7 +12,10 @@ import (
 
 // Method is a function that runs on shard leaders. Its name and encoding are part of the peer protocol. Declare it in
 // a package-level variable, so that every node has it.
-type Method[Req, Res any] struct {
+type Method[Req, Res any] struct{ untyped *method }
+
+// method has the logic of [Method], so that it is compiled once and not for each pair of types.
+type method struct {
 	name     string
 	encoding Encoding
 	writes   bool
@@ -21,13 +24,13 @@ type Method[Req, Res any] struct {
 // NewRead declares a read; see [actors.RegisterRead].
 func NewRead[Req, Res any](name string, e Encoding, f func(*actors.Shard, *Req) (*Res, error)) Method[Req, Res] {
 	actors.RegisterRead(name, serve(e, f))
-	return Method[Req, Res]{name, e, false}
+	return Method[Req, Res]{&method{name, e, false}}
 }
 
 // NewWrite declares a write; see [actors.RegisterWrite].
 func NewWrite[Req, Res any](name string, e Encoding, f func(actors.Writer, *Req) (*Res, error)) Method[Req, Res] {
 	actors.RegisterWrite(name, serve(e, f))
-	return Method[Req, Res]{name, e, true}
+	return Method[Req, Res]{&method{name, e, true}}
 }
 
 // NewPeek declares a read of states; see [actors.RegisterPeek]. Its encoding is [Bare].
@@ -40,7 +43,7 @@ func NewPeek[Req, Res any](name string, f func(actors.Peeker, *Req) (*Res, error
 		res, err := f(p, req)
 		return Bare.encodeResponse(res, err), err
 	})
-	return Method[Req, Res]{name, Bare, false}
+	return Method[Req, Res]{&method{name, Bare, false}}
 }
 
 func decodeBare[Req any](data []byte) (*Req, error) {
@@ -73,7 +76,7 @@ func NewJob[Req, Res any](name string, start func(*Req) Step[Res]) Method[Req, R
 			return Bare.encodeResponse(res, nil), nil, nil
 		}
 	})
-	return Method[Req, Res]{name, Bare, false}
+	return Method[Req, Res]{&method{name, Bare, false}}
 }
 
 func serve[On, Req, Res any](e Encoding, f func(On, *Req) (*Res, error)) func(On, []byte) []byte {
@@ -92,18 +95,57 @@ func malformed(err error) error {
 
 // OnShard runs the method on one shard.
 func (m Method[Req, Res]) OnShard(ctx context.Context, c Caller, shard uint64, req *Req) (*Res, error) {
-	return m.run(ctx, c, shard, grains.Ref{}, req)
+	return response[Res](m.untyped.run(ctx, c, shard, grains.Ref{}, req))
 }
 
 // OnGrain runs the method on the shard of a grain, and follows the grain if that shard was split.
 func (m Method[Req, Res]) OnGrain(ctx context.Context, c Caller, grain grains.Ref, req *Req) (*Res, error) {
-	return m.run(ctx, c, c.Table().Shard("", grain.Kind, grain.Key), grain, req)
+	return response[Res](m.untyped.run(ctx, c, c.Table().Shard("", grain.Kind, grain.Key), grain, req))
 }
 
-func (m Method[Req, Res]) run(ctx context.Context, c Caller, shard uint64, grain grains.Ref, req *Req) (*Res, error) {
+// Start sends a read to one shard, and returns a function that waits for the response.
+func (m Method[Req, Res]) Start(c Caller, shard uint64, req *Req) func(context.Context) (*Res, error) {
+	wait := m.untyped.start(c, shard, req)
+	return func(ctx context.Context) (*Res, error) { return response[Res](wait(ctx)) }
+}
+
+// OnAll runs a read on every shard of a table, as [Caller.Scatter] does.
+func (m Method[Req, Res]) OnAll(ctx context.Context, c Caller, table routing.Table, req *Req) iter.Seq2[*Res, error] {
+	return func(yield func(*Res, error) bool) {
+		m.untyped.onAll(ctx, c, table, req, func(r reply) bool { return yield(response[Res](r)) })
+	}
+}
+
+// reply is an encoded response, or an error.
+type reply struct {
+	encoding Encoding
+	data     []byte
+	err      error
+}
+
+func response[Res any](r reply) (*Res, error) {
+	if r.err != nil {
+		return nil, r.err
+	}
+	res := new(Res)
+	if err := r.encoding.decodeResponse(r.data, res); err != nil {
+		return nil, err
+	}
+	return res, nil
+}
+
+// replyTo reads the call only if there is no error, because the shard may still be using it otherwise.
+func (m *method) replyTo(call *actors.Call, err error) reply {
+	if err != nil {
+		return reply{err: err}
+	}
+	return reply{encoding: m.encoding, data: call.Response}
+}
+
+func (m *method) run(ctx context.Context, c Caller, shard uint64, grain grains.Ref, req any) reply {
 	data, err := m.encoding.encodeRequest(req)
 	if err != nil {
-		return nil, malformed(err)
+		return reply{err: malformed(err)}
 	}
 	call := &actors.Call{Method: m.name, Kind: grain.Kind, Key: grain.Key, Request: data}
 	if m.writes {
@@ -111,48 +153,33 @@ func (m Method[Req, Res]) run(ctx context.Context, c Caller, shard uint64, grain
 	} else {
 		err = c.Fetch(ctx, shard, &actors.Read{Call: call})
 	}
-	return m.response(call, err)
+	return m.replyTo(call, err)
 }
 
-// Start sends a read to one shard, and returns a function that waits for the response.
-func (m Method[Req, Res]) Start(c Caller, shard uint64, req *Req) func(context.Context) (*Res, error) {
+func (m *method) start(c Caller, shard uint64, req any) (wait func(context.Context) reply) {
 	data, err := m.encoding.encodeRequest(req)
 	if err != nil {
-		return func(context.Context) (*Res, error) { return nil, malformed(err) }
+		return func(context.Context) reply { return reply{err: malformed(err)} }
 	}
 	call := &actors.Call{Method: m.name, Request: data}
 	pending := c.Start(shard, &actors.Read{Call: call})
-	return func(ctx context.Context) (*Res, error) { return m.response(call, pending.Wait(ctx)) }
+	return func(ctx context.Context) reply { return m.replyTo(call, pending.Wait(ctx)) }
 }
 
-// OnAll runs a read on every shard of a table, as [Caller.Scatter] does.
-func (m Method[Req, Res]) OnAll(ctx context.Context, c Caller, table routing.Table, req *Req) iter.Seq2[*Res, error] {
-	return func(yield func(*Res, error) bool) {
-		data, err := m.encoding.encodeRequest(req)
-		if err != nil {
-			yield(nil, malformed(err))
+func (m *method) onAll(ctx context.Context, c Caller, table routing.Table, req any, yield func(reply) bool) {
+	data, err := m.encoding.encodeRequest(req)
+	if err != nil {
+		yield(reply{err: malformed(err)})
+		return
+	}
+	readOf := func(uint64) *actors.Read { return &actors.Read{Call: &actors.Call{Method: m.name, Request: data}} }
+	for r, err := range c.Scatter(ctx, table, readOf) {
+		var call *actors.Call
+		if err == nil {
+			call = r.Call
+		}
+		if !yield(m.replyTo(call, err)) {
 			return
 		}
-		readOf := func(uint64) *actors.Read { return &actors.Read{Call: &actors.Call{Method: m.name, Request: data}} }
-		for r, err := range c.Scatter(ctx, table, readOf) {
-			var call *actors.Call
-			if err == nil {
-				call = r.Call
-			}
-			if !yield(m.response(call, err)) {
-				return
-			}
-		}
 	}
-}
-
-func (m Method[Req, Res]) response(call *actors.Call, err error) (*Res, error) {
-	if err != nil {
-		return nil, err
-	}
-	res := new(Res)
-	if err := m.encoding.decodeResponse(call.Response, res); err != nil {
-		return nil, err
-	}
-	return res, nil
 }

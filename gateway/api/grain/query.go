@@ -42,7 +42,7 @@ type Queries struct {
 	Log    *slog.Logger
 
 	queries chan struct{} // has a value for each query that runs
-	states  *stateCache
+	states  stateCache
 }
 
 // Methods implements [api.Service].

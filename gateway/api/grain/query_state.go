@@ -26,7 +26,7 @@ const (
 // answered a read with the entry's revision, so the cache needs no invalidation and weakens no guarantee.
 type stateCache = lru.Cache[stateKey, *cachedState]
 
-func newStateCache() *stateCache {
+func newStateCache() stateCache {
 	return lru.New[stateKey, *cachedState](stateCacheBytes).ExpireIdle(sharedstate.CacheIdle)
 }
 
@@ -50,7 +50,7 @@ type stateRead struct {
 	read    actors.Read
 	pending shardcall.Pending
 	shared  bool
-	cache   *stateCache // nil for a past state
+	cache   stateCache // nil for a past state
 	cached  *cachedState
 }
 

@@ -116,11 +116,11 @@ func (s *ClaimSource) Read(row Row) (alias, id string) {
 
 // claims returns those of one version's reading of the event.
 func (s *Stored) claims(r reading) (claims []*pb.Labelling) {
-	for _, source := range r.Claims {
+	for _, source := range r.event.Claims {
 		alias, id := source.Read(r.row)
 		if alias != "" && source.Scheme.Since > r.after {
-			claim := &pb.Label{Id: source.Scheme.Id, AliasOf: id, Time: r.Time(r.row, s.fallback), Arrived: s.arrived}
-			claims = append(claims, &pb.Labelling{Key: CaseKey(r.app, source.Of, alias), Label: claim})
+			claim := &pb.Label{Id: source.Scheme.Id, AliasOf: id, Time: r.event.Time(r.row, s.fallback), Arrived: s.arrived}
+			claims = append(claims, &pb.Labelling{Key: CaseKey(r.event.app, source.Of, alias), Label: claim})
 		}
 	}
 	return claims

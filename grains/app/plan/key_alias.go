@@ -93,7 +93,7 @@ func (e *Event) keysAs(role, json string) (keys []string) {
 // Aliases returns those of the event in both versions.
 func (s *Stored) Aliases() (all []Alias) {
 	for r := range s.readings(0) {
-		all = append(all, r.Aliases(s.event.Json, r.row, LostEntities(s.event))...)
+		all = append(all, r.event.Aliases(s.event.Json, r.row, LostEntities(s.event))...)
 	}
 	return all
 }

@@ -76,7 +76,7 @@ func (a *App) ReadInto(b *Buffers, event *pb.Event, arrived int64) Stored {
 
 // reading is an event in one version. What the version had by the apply time after has the event already.
 type reading struct {
-	*Event
+	event *Event // not embedded: each package that uses [Stored] would compile wrappers of all its methods
 	row   Row
 	keys  []string
 	after int64
@@ -128,7 +128,7 @@ func (s *Stored) DeliveriesInto(b *Buffers, after int64) []*pb.Delivery {
 // Keys returns the grain keys that the event names in either version, and those among them that send pairs.
 func (s *Stored) Keys() (all, visitors []string) {
 	for r := range s.readings(0) {
-		for i, t := range r.Targets {
+		for i, t := range r.event.Targets {
 			key := r.keys[i]
 			if key == "" {
 				continue
@@ -173,9 +173,9 @@ func (s *Stored) collect(b *Buffers, after int64) {
 		fact.counted, after = after, 0
 	}
 	for r := range s.readings(after) {
-		at := r.Time(r.row, s.fallback)
-		fact.pending = r.Event == s.pending
-		for i, t := range r.Targets {
+		at := r.event.Time(r.row, s.fallback)
+		fact.pending = r.event == s.pending
+		for i, t := range r.event.Targets {
 			if r.keys[i] != "" {
 				t.Sample(b.builder(r.keys[i]), r.row, fact, at, r.after)
 			}
@@ -192,18 +192,18 @@ func (s *Stored) Labels(after int64) (id string, expected []*pb.Expected, given 
 	listID := s.event.Ranked.GetRanking().GetId()
 	id = listID
 	for r := range s.readings(after) {
-		for _, label := range r.Labels {
+		for _, label := range r.event.Labels {
 			// A case has one id, so the active version's labels keep a version with another id from taking effect.
-			own := cmp.Or(listID, r.ID(r.row))
+			own := cmp.Or(listID, r.event.ID(r.row))
 			if label.Since > r.after && (expected == nil || own == id) && ValidID(own) {
 				id, expected = own, append(expected, label.Expected())
 			}
 		}
-		if ranking := s.event.Ranked.GetRanking(); ranking != nil && r.Ranker != nil {
-			expected = append(expected, r.Ranker.expected(ranking, r.after)...)
+		if ranking := s.event.Ranked.GetRanking(); ranking != nil && r.event.Ranker != nil {
+			expected = append(expected, r.event.Ranker.expected(ranking, r.after)...)
 		}
 		given = append(given, s.claims(r)...)
-		for _, source := range r.Gives {
+		for _, source := range r.event.Gives {
 			target, label := source.ReadAt(s.event.Json, s.event.Time, s.arrived)
 			if label != nil && source.Since > r.after {
 				given = append(given, &pb.Labelling{Key: source.caseOf(target), Label: label})

@@ -107,13 +107,13 @@ func (s *Stored) TimerSignals(owner string, seq uint64, after int64) (signals []
 	id := max(1, xxhash.Sum64(fmt.Append(nil, owner, " ", s.arrived, " ", s.event.Time, " ", s.event.Type, s.event.Json)))
 	live := !s.event.History && WhyTooLateForTimers(s.event, s.Time, s.arrived) == ""
 	for r := range s.readings(after) {
-		for _, t := range r.triggers {
+		for _, t := range r.event.triggers {
 			in, age := &pb.TimerInput{Id: id, Time: s.Time}, s.arrived-s.Time
 			key, wait := t.key(r.row), t.event.Timer.WaitMicros
 			if key == "" || age > max(wait, timer.Memory.Microseconds()) {
 				continue
 			}
-			running := r.Event == s.Event && s.arrived >= t.since+timerRollout.Microseconds()
+			running := r.event == s.Event && s.arrived >= t.since+timerRollout.Microseconds()
 			if t.starts && live && running {
 				in.Deadline, in.Queue = in.Time+wait, s.queueOf(t.event.Name)
 				in.Record = &pb.RecordRef{Owner: owner, Seq: seq, Arrived: s.arrived}

@@ -53,7 +53,7 @@ func (c *RegistryConfig) authorize(req *http.Request) (err error) {
 // Registry reads and caches the schemas of a Confluent-compatible registry. It is safe for concurrent use.
 type Registry struct {
 	client   *sr.Client
-	decoders *lru.Cache[string, decoder] // by id or GUID
+	decoders lru.Cache[string, decoder] // by id or GUID
 }
 
 type decoder func(data []byte) ([]byte, error)

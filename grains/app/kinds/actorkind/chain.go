@@ -59,9 +59,9 @@ func (s spending) checkCall() error {
 // chains counts on one node. The counts are not replicated, which is safe because outcomes are journaled.
 type chains struct {
 	mu    sync.Mutex
-	spent *lru.Cache[uint64, spending]
+	spent lru.Cache[uint64, spending]
 	// added has the bytes that a chain has added to a member of a state and not removed again.
-	added *lru.Cache[member, int64]
+	added lru.Cache[member, int64]
 }
 
 // member has the high half of a chain's id, and hashes of a grain key and a name.

@@ -31,7 +31,7 @@ var errMultiplying = fmt.Errorf("actors multiply through timers: each generation
 // families counts on one node, as [chains] does.
 type families struct {
 	mu     sync.Mutex
-	counts *lru.Cache[familyID, *family]
+	counts lru.Cache[familyID, *family]
 }
 
 // familyID has the app's version, so that a fix starts new counts.
