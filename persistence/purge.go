@@ -149,7 +149,8 @@ func (s *Store) compactShards(ctx context.Context, first, last uint64) error {
 		if err := s.compact(ctx, first, last); err != nil {
 			return err
 		}
-		levels, err := pebbledb.Unwrap(s.db).SSTables(pebble.WithProperties(), pebble.WithKeyRangeFilter(bigEndian(first), key(last, 0xff)))
+		levels, err := pebbledb.Unwrap(s.db).SSTables(pebble.WithProperties(),
+			pebble.WithKeyRangeFilter(bigEndian(first), key(last, 0xff)))
 		if err != nil {
 			return err
 		}

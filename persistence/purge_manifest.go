@@ -63,7 +63,8 @@ func (s *Store) addAndRemoveTables(ctx context.Context, tables, keyPadding int) 
 	if err := pebbledb.Unwrap(s.db).Ingest(ctx, paths); err != nil {
 		return err
 	}
-	return pebbledb.Unwrap(s.db).Excise(ctx, pebble.KeyRange{Start: key(fillerShard, 0), End: key(fillerShard, maxFillers)})
+	fillers := pebble.KeyRange{Start: key(fillerShard, 0), End: key(fillerShard, maxFillers)}
+	return pebbledb.Unwrap(s.db).Excise(ctx, fillers)
 }
 
 func (s *Store) writeDeletionTable(path string, key []byte) error {

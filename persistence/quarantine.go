@@ -82,7 +82,8 @@ func (s *Store) drop(shard, replica, little uint64) error {
 	s.opened.take(shard, 0)
 	// Gone already. Much is given back at once, without rewriting tables; little is left to the next compactions, because to excise it all
 	// that is in memory must be written first. Damaged blocks are taken out of their way.
-	if size, err := pebbledb.Unwrap(s.db).EstimateDiskUsage(lower, upper); err == nil && size < little && why == "" && s.Damaged() == nil {
+	db := pebbledb.Unwrap(s.db)
+	if size, err := db.EstimateDiskUsage(lower, upper); err == nil && size < little && why == "" && s.Damaged() == nil {
 		return nil
 	}
 	if err := s.excise(nil, lower, upper); err != nil {
@@ -102,7 +103,8 @@ func (s *Store) excise(tables []string, lower, upper []byte) error {
 	if err := s.db.Flush(); err != nil {
 		return err
 	}
-	_, err := pebbledb.Unwrap(s.db).IngestAndExcise(context.Background(), tables, nil, nil, pebble.KeyRange{Start: lower, End: upper})
+	_, err := pebbledb.Unwrap(s.db).IngestAndExcise(context.Background(), tables, nil, nil,
+		pebble.KeyRange{Start: lower, End: upper})
 	return err
 }
 

@@ -265,7 +265,8 @@ func TestDropDamaged(t *testing.T) {
 	if err := errors.Join(s.db.Set(key(1, 0), nil, pebble.Sync), s.db.Set(key(1, 0xff), nil, pebble.Sync), s.db.Flush()); err != nil { // over all of it
 		t.Fatal(err)
 	}
-	if err := pebbledb.Unwrap(s.db).Compact(t.Context(), key(1, 0)[:8], key(3, 0)[:8], false); err == nil || s.Damaged() == nil {
+	db := pebbledb.Unwrap(s.db)
+	if err := db.Compact(t.Context(), key(1, 0)[:8], key(3, 0)[:8], false); err == nil || s.Damaged() == nil {
 		t.Errorf("the damage is not met: %v %v", err, s.Damaged())
 	}
 	if err := s.Drop(1, 1); err != nil {

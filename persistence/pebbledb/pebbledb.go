@@ -28,7 +28,7 @@ type DB struct{ db any }
 // Wrap hides a database's type.
 func Wrap(db *pebble.DB) DB { return DB{db} }
 
-// Unwrap returns the database, for the methods that [DB] lacks. It is a function, so that DB does not lead to its result.
+// Unwrap returns the database, for the methods that [DB] lacks. As a method, it would expose the type.
 func Unwrap(d DB) *pebble.DB { return d.db.(*pebble.DB) }
 
 // Get returns the value of a key, which is valid until the closer is called.
