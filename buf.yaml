@@ -10,7 +10,13 @@ modules:
 lint:
   use: [STANDARD, COMMENTS]
   disallow_comment_ignores: true
-# Stored data, older peers and clients need the binary and JSON encodings, and the methods. The Go API test covers the
-# names of generated code.
+# Stored data, older peers and clients need the binary and JSON encodings, and the methods. A field may be deleted only
+# if both its number and its name are reserved. The Go API test covers the names of generated code.
 breaking:
-  use: [WIRE_JSON, FIELD_NO_DELETE, ENUM_VALUE_NO_DELETE, RPC_NO_DELETE, PACKAGE_SERVICE_NO_DELETE]
+  use:
+    - WIRE_JSON
+    - FIELD_NO_DELETE_UNLESS_NAME_RESERVED
+    - FIELD_NO_DELETE_UNLESS_NUMBER_RESERVED
+    - ENUM_VALUE_NO_DELETE
+    - RPC_NO_DELETE
+    - PACKAGE_SERVICE_NO_DELETE

@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"github.com/granary-dev/granary/apps/registry"
-	"github.com/granary-dev/granary/grains/app"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
@@ -28,23 +27,32 @@ func (r *rig) rollBack(from, to uint32) uint32 {
 	return res.Restores
 }
 
+// rollBackByMessage is [rig.rollBack] as a node did it during the upgrade to 0.9.0, when it could not store Restores.
+func (r *rig) rollBackByMessage(from, to uint32) uint32 {
+	r.t.Helper()
+	file, err := r.Registry.Earlier(r.t.Context(),
+		&appv1.ApplyAppRequest{RollbackApp: "a", RollbackVersion: to, ExpectedVersion: &from})
+	if err != nil {
+		return 0
+	}
+	restored := file.Restores
+	file.Replaces, file.Restores, file.Message = &from, 0, fmt.Sprintf("Roll back to version %d: why", restored)
+	_, err = r.Registry.Apply(r.t.Context(), file, false, "")
+	r.must(err)
+	return restored
+}
+
 func TestRollbacksGoFurtherBack(t *testing.T) {
 	for _, held := range []bool{false, true} {
 		runInBubble(t, fmt.Sprint("held=", held), func(t *testing.T) {
 			r := newRig(t, 1, numberedFile(1))
+			rollBack := r.rollBack
 			if held {
-				catalog := r.Grains.Catalog
-				r.Grains.Catalog = catalog.WithActive(func(name string) uint32 {
-					kind, _ := catalog.Kind(name)
-					if name == app.RegistryKind {
-						return kind.Version - 1
-					}
-					return kind.Version
-				})
+				rollBack = r.rollBackByMessage
 			}
 			want := func(from, to, restored uint32) {
 				t.Helper()
-				if got := r.rollBack(from, to); got != restored {
+				if got := rollBack(from, to); got != restored {
 					t.Fatalf("a rollback of version %d restores %d, want %d", from, got, restored)
 				}
 			}
@@ -55,9 +63,7 @@ func TestRollbacksGoFurtherBack(t *testing.T) {
 			r.apply(numberedFile(5))
 			want(5, 0, 4)
 			want(6, 0, 1)
-			if !held { // version 1 was applied with the new defaults, which version 7 then lacks
-				want(7, 0, 0)
-			}
+			want(7, 0, 0)
 			want(7, 3, 3)
 			_, err := r.Registry.Rebuild(t.Context(), "a", &pb.AppRebuild{}, "")
 			r.must(err)

@@ -7,7 +7,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/granary-dev/granary/grains/app"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
@@ -41,20 +40,9 @@ func TestRetriesAcrossTheNewDefaultOfStore(t *testing.T) {
 	})
 }
 
-func TestDroppedNamesOutlastTheNodeAndWaitForTheUpgrade(t *testing.T) {
+func TestDroppedNamesOutlastTheNode(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		r := newLabelRig(t, 1, redelivered)
-		catalog := r.Grains.Catalog
-		r.Grains.Catalog = catalog.WithActive(func(name string) uint32 {
-			kind, _ := catalog.Kind(name)
-			if name == app.RegistryKind {
-				return 4
-			}
-			return catalog.ActiveVersion(kind)
-		})
-		r.decide(`{"id":"1","card":"c","shop":"s","early":1}`)
-		r.Monitor.ReportFaults(t.Context())
-		r.Grains.Catalog = catalog
 		r.sendHistory("sale", `{"id":"2","card":"c","shop":"s","cvc":1,"ip":"x"}`)
 		r.Monitor.ReportFaults(t.Context())
 

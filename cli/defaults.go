@@ -8,7 +8,7 @@ import (
 )
 
 // DefaultsRemedy says how an app gets the defaults of this release.
-const DefaultsRemedy = "once the upgrade is finished, apply the file again; granary app apply --dry-run lists " +
+const DefaultsRemedy = "apply the file again; granary app apply --dry-run lists " +
 	"what changes"
 
 // HasEarlierDefaults reports whether an app's newest version has the defaults of an earlier release.

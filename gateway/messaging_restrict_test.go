@@ -149,23 +149,10 @@ func TestSubscriptionsWithoutACreatorKeepTheirAccess(t *testing.T) {
 	t.Parallel()
 	s := startWithLabels(t)
 	checkout, kim := s.key("checkout", "read:app/a"), s.key("kim", "read:app/a")
-	// A node of the previous release would refuse to repeat a request whose settings have gained the creator.
-	upgrading := s.serve(func(o *gateway.Options) {
-		o.Catalog = s.catalog.WithActive(func(name string) uint32 {
-			if name == queue.SubscriptionKind {
-				return queue.AllowsCreator - 1
-			}
-			kind, _ := s.catalog.Kind(name)
-			return kind.Version
-		})
-	})
 	anonymous := s.serve(func(o *gateway.Options) { o.AllowPlaintext = true })
-	for _, creator := range []caller{upgrading.withToken(checkout), anonymous} {
-		expectAllowed(creator, restricted("app.labels/a"))
-		expectAllowed(s.admin.withToken(checkout), restricted("app.labels/a"))
-		expectConsumes(s.admin.withToken(kim), true)
-		s.deleteSubscription()
-	}
+	expectAllowed(anonymous, restricted("app.labels/a"))
+	expectAllowed(s.admin.withToken(checkout), restricted("app.labels/a"))
+	expectConsumes(s.admin.withToken(kim), true)
 }
 
 func TestOnlyAllowedConsumersConsume(t *testing.T) {

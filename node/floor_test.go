@@ -43,7 +43,7 @@ func (r *floorRig) runOld(release string, nodes ...int) {
 
 func (r *floorRig) runNew(nodes ...int) {
 	r.t.Helper()
-	r.release = "v0.9.0"
+	r.release = "v0.10.0"
 	r.restart(2, false, nodes...)
 }
 
@@ -51,7 +51,7 @@ func (r *floorRig) runNew(nodes ...int) {
 func (r *floorRig) refuseNew(node int, hold bool) string {
 	r.t.Helper()
 	r.kill(node)
-	r.release, r.version, r.flag = "v0.9.0", 2, hold
+	r.release, r.version, r.flag = "v0.10.0", 2, hold
 	return refused(r.t, r.options(node))
 }
 
@@ -97,7 +97,7 @@ func filesOf(t *testing.T, dir string) map[string]string {
 func TestFloorIsActiveWhileAMemberIsDown(t *testing.T) {
 	t.Parallel()
 	r := newFloorRig(t, 3)
-	r.runOld("v0.7.0", 0, 1, 2)
+	r.runOld("v0.8.0", 0, 1, 2)
 	r.add("demand", "v1 counts 1")
 	r.add("probe", "v1 counts 1")
 	r.kill(2)
@@ -111,10 +111,10 @@ func TestFloorIsActiveWhileAMemberIsDown(t *testing.T) {
 	r.add("probe", "v2 counts 4")
 }
 
-// Nodes of 0.8.0 have versions below the floor while their own upgrade is unfinished.
+// Nodes of 0.9.0 have versions below the floor while their own upgrade is unfinished.
 func TestRollingUpgradeBelowTheFloorIsRefused(t *testing.T) {
 	t.Parallel()
-	for _, release := range []string{"v0.7.0", "v0.8.0"} {
+	for _, release := range []string{"v0.8.0", "v0.9.0"} {
 		t.Run(release, func(t *testing.T) {
 			t.Parallel()
 			r := newFloorRig(t, 3)
@@ -139,7 +139,7 @@ func TestNewNodeIsRefusedByAClusterBelowTheFloor(t *testing.T) {
 		first(i, o)
 		o.Cluster.Seeds, o.Cluster.Expect = r.gossip[:i], 1-i
 	}
-	r.runOld("v0.8.0", 0)
+	r.runOld("v0.9.0", 0)
 	r.hold()
 	says(t, r.refuseNew(1, false), "is running another release", "granary upgrade finalize")
 }
@@ -152,19 +152,19 @@ func TestHoldBelowTheFloorIsRefusedBeforeAnyWrite(t *testing.T) {
 				t.Parallel()
 				r := newFloorRig(t, 1)
 				r.standalone = standalone
-				r.runOld("v0.7.0", 0)
+				r.runOld("v0.8.0", 0)
 				r.add("demand", "v1 counts 1")
 				if !flag {
 					r.hold()
 				}
 				r.kill(0)
 				before := filesOf(t, r.dirs[0])
-				says(t, r.refuseNew(0, flag), "a release before 0.8.0", remedy)
+				says(t, r.refuseNew(0, flag), "a release before 0.9.0", remedy)
 				if !maps.Equal(before, filesOf(t, r.dirs[0])) {
 					t.Error("the refused start has changed the data directory")
 				}
 
-				r.runOld("v0.7.0", 0)
+				r.runOld("v0.8.0", 0)
 				_, err := r.tryFinalize()
 				if err != nil {
 					t.Fatal(err)

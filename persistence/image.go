@@ -21,7 +21,7 @@ import (
 
 // Sizes of an image's parts.
 const (
-	// imageFormat is the version of the chunks. An image of a higher one is refused.
+	// imageFormat is the version of the chunks. An image of another one is refused.
 	imageFormat = 2
 	// imageTable is the size from which on a table of an image is closed and the next one begun.
 	imageTable = 31 << 20

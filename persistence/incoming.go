@@ -159,13 +159,10 @@ func (in *Incoming) begin(body []byte) error {
 	if !f.bad && format > imageFormat {
 		return fmt.Errorf("unknown Raft snapshot format %d: %w", format, entry.ErrTooNew)
 	}
-	var start Boundary
-	if format > 1 { // release 0.8.0 sends format 1 for a log that starts at index 1
-		start = f.boundary()
-	}
+	start := f.boundary()
 	value := append([]byte(nil), f.buf...)
 	at, err := decodeApplied(value)
-	if f.bad || format == 0 || err != nil || at.index == 0 {
+	if f.bad || format != imageFormat || err != nil || at.index == 0 {
 		return fmt.Errorf("%w: cannot decode the first chunk", entry.ErrCorrupt)
 	}
 	if shard != in.shard {

@@ -44,10 +44,10 @@ func keysOf(t failer, s *Store, shard uint64) (all []kv) {
 }
 
 // forge makes the chunks of an image by hand, one table for the log and one for the rest, whatever the keys are.
-// It uses format 1, which release 0.8.0 sends.
 func forge(t failer, s *Store, shard uint64, applied []byte, keys []kv) (all [][]byte) {
 	t.Helper()
-	all = append(all, append(appendUvs([]byte{chunkBegin}, 1, shard, 0), applied...))
+	begin := Boundary{}.append(appendUvs([]byte{chunkBegin}, imageFormat, shard, 0))
+	all = append(all, append(begin, applied...))
 	m := &Image{stop: make(chan struct{})}
 	var total uint64
 	var tables int

@@ -5,11 +5,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"google.golang.org/grpc/codes"
 
-	"github.com/granary-dev/granary/apps/registry/capability"
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/grains/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -17,7 +15,7 @@ import (
 	treesv1 "github.com/granary-dev/granary/proto/granary/trees/v1"
 )
 
-// rollbackMessage marks a rollback during an upgrade, when Restores cannot be stored. The console writes it too.
+// rollbackMessage marks the rollbacks that were stored without Restores, before the upgrade to 0.9.0 was complete.
 const rollbackMessage = "Roll back to version %d"
 
 // Earlier returns the stored version that a rollback restores. It is not parsed again, so it keeps its meaning.
@@ -28,9 +26,6 @@ func (r *Registry) Earlier(ctx context.Context, req *appv1.ApplyAppRequest) (*Fi
 	}
 	f := &File{Source: v.Source, Spec: v.Spec, Restores: v.Number, Message: req.Message,
 		Models: map[string]*treesv1.Ensemble{}}
-	if !capability.Active(r.Grains.Catalog) && restoredBy(&pb.Applied{Message: f.Message}) != v.Number {
-		f.Message = strings.TrimSuffix(fmt.Sprintf(rollbackMessage+": %s", v.Number, f.Message), ": ")
-	}
 	for _, ranking := range f.Spec.Rank {
 		ranking.Allocation = nil // it continues that of the active version
 	}

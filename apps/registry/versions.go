@@ -41,7 +41,6 @@ func (r *Registry) Apply(ctx context.Context, f *File, dryRun bool, author strin
 	}
 	e := applyEvent(a.State, f)
 	e.Author, e.AuthorName, e.Bounds = author, f.AuthorName, r.partBounds()
-	capability.HoldBack(r.Grains.Catalog, e)
 	e.Retrains, err = r.retrains(a, e)
 	if err != nil {
 		return nil, err

@@ -2,7 +2,6 @@ package topic
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -163,8 +162,6 @@ JSON output: ` + subscriptionFields + ".",
 			switch {
 			case push.paused && r.GetExisted():
 				fmt.Fprintln(a.Err, "note: --paused does not pause an existing subscription")
-			case push.paused && !r.GetPaused():
-				return errors.New("the subscription has started, because the node's release ignores --paused")
 			case push.paused:
 				text += ", paused until: granary subscription resume " + args[0]
 			}

@@ -7,7 +7,7 @@ import zipfile
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent
-VERSION = "0.9.0-dev"  # copied from internal/version/VERSION
+VERSION = "0.10.0-dev"  # copied from internal/version/VERSION
 METADATA = """\
 Metadata-Version: 2.1
 Name: granary-client

@@ -134,7 +134,7 @@ func (o Options) checkUndo(ctx context.Context, app, id string, started time.Tim
 	ctx, cancel := context.WithTimeout(ctx, o.RetryFor)
 	defer cancel()
 	future := timestamppb.New(started.AddDate(100, 0, 0)) // an empty page checks only the role
-	page, err := o.undoPage(ctx, &appv1.UndoImportRequest{App: app, ImportId: id, StartTime: future, DryRun: true})
+	_, err := o.undoPage(ctx, &appv1.UndoImportRequest{App: app, ImportId: id, StartTime: future, DryRun: true})
 	if err != nil {
 		return false, err
 	}
@@ -143,7 +143,7 @@ func (o Options) checkUndo(ctx context.Context, app, id string, started time.Tim
 		return false, fmt.Errorf("version %d is backfilling the import's events; see granary app show %s",
 			pending.GetNumber(), app)
 	}
-	return page.DryRun && len(r.GetApp().GetActive().GetSpec().GetActors()) > 0, err
+	return len(r.GetApp().GetActive().GetSpec().GetActors()) > 0, err
 }
 
 // checkActors reads the whole import first, because a node refuses only the page that has an actor's event.

@@ -14,6 +14,7 @@ import (
 )
 
 // earlier replays old journals, so its results must not change. It gets only events that have passed their checks.
+// No release had versions 6 and 7.
 var earlier = []grains.Logic[*accountv1.Account]{
 	{Version: 1, Handlers: handlers{grains.On(chargedV1), grains.On(labelledV1), grains.On(authorizeV1)}},
 	{Version: 2, Handlers: handlers{grains.On(chargedV2), grains.On(labelledV1), grains.On(authorizeV1)}},
@@ -27,14 +28,6 @@ var earlier = []grains.Logic[*accountv1.Account]{
 	}},
 	{Version: 5, Handlers: handlers{
 		grains.On(current.chargedV3), grains.On(labelled), grains.On(refundedV3),
-		grains.OnRead(fraud.AuthorizeLookups, assess, authorizeV4), fraud.OnSent(suspected), grains.Query(profile),
-	}},
-	{Version: 6, Handlers: handlers{
-		grains.On(charged), grains.On(labelled), grains.On(refunded),
-		grains.OnRead(fraud.AuthorizeLookups, assess, authorizeV4), fraud.OnSent(suspected), grains.Query(profile),
-	}},
-	{Version: 7, Handlers: handlers{
-		grains.On(charged), grains.On(labelledOrLate), grains.On(refunded),
 		grains.OnRead(fraud.AuthorizeLookups, assess, authorizeV4), fraud.OnSent(suspected), grains.Query(profile),
 	}},
 }

@@ -47,7 +47,7 @@ func chargeOf(id int, cents int64) *accountv1.Charged {
 }
 
 func TestBusyAccountCountsARepeatOnce(t *testing.T) {
-	for version, want := range map[uint32]uint64{5: 3001, 6: 3000} {
+	for version, want := range map[uint32]uint64{5: 3001, 8: 3000} {
 		c := newCard(t, version)
 		c.chargeEvery(time.Second, 3000)
 		c.send(day, chargeOf(0, 100), "")

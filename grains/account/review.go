@@ -39,7 +39,7 @@ func openReview(t *grains.Turn, s *accountv1.Account, e *entityv1.OpenReview) {
 	}
 }
 
-// labelledOrLate is [labelled] from version 7 on. It takes the labels of verdicts from their cases, and passes a label
+// labelledOrLate is [labelled] from version 8 on. It takes the labels of verdicts from their cases, and passes a label
 // that loses by its time on to its case, where it may contradict a reviewer.
 func labelledOrLate(t *grains.Turn, s *accountv1.Account, e *accountv1.Labelled) error {
 	l, id := ledgerOf(s), hash64(e.TransactionId)
@@ -59,7 +59,7 @@ func labelledOrLate(t *grains.Turn, s *accountv1.Account, e *accountv1.Labelled)
 	return nil
 }
 
-// isVerdict reports whether a label comes from a case. Cases send none before version 7.
+// isVerdict reports whether a label comes from a case. Cases send none before version 8.
 func isVerdict(t *grains.Turn) bool {
 	sender, _ := t.Sender()
 	return sender.Kind == review.KindName

@@ -44,7 +44,7 @@ func TestVersionThreeUsesEarlierState(t *testing.T) {
 	}
 }
 
-func TestAttemptOfVersionSevenCanBeRetried(t *testing.T) {
+func TestAttemptOfVersionFiveCanBeRetried(t *testing.T) {
 	s, kind := &accountv1.Account{}, Kind.MustDefine()
 	ask := func(version uint32, merchant string, cents int64) error {
 		handler, _ := kind.AtLeast(version).Event("Authorize")
@@ -52,9 +52,9 @@ func TestAttemptOfVersionSevenCanBeRetried(t *testing.T) {
 		e := &accountv1.Authorize{TransactionId: "t", Merchant: merchant, AmountCents: cents}
 		return new(grains.Runner).Run(handler, in, s, e).Err
 	}
-	err := errors.Join(ask(7, "n", 1), ask(7, "m", 2))
+	err := errors.Join(ask(5, "n", 1), ask(5, "m", 2))
 	if err != nil || s.Ledger.Attempts[0].AmountHash != 0 {
-		t.Fatalf("version 7 must replay unchanged: %v, %v", err, s.Ledger.GetAttempts())
+		t.Fatalf("version 5 must replay unchanged: %v, %v", err, s.Ledger.GetAttempts())
 	}
 	other, retry, changed := ask(8, "n", 2), ask(8, "m", 2), ask(8, "m", 3)
 	if other == nil || retry != nil || changed == nil {

@@ -6,7 +6,7 @@ package clusterversion
 
 const (
 	// Floor is the version of the previous release. It is always active, so nothing up to it has a gate.
-	Floor uint32 = 7
+	Floor uint32 = 8
 	// Latest is the highest version that this binary supports.
 	Latest uint32 = 8
 )

@@ -68,7 +68,6 @@ func eachEvent[E any, P interface {
 // It takes the subscription's dead letters too.
 func FeedReader(s *pb.Subscription) (func(*pb.Message) string, error) {
 	r, err := newReader(&brokerv1.Config{Settings: s})
-	r.keepsFailures = func() bool { return true }
 	return func(m *pb.Message) string {
 		if !IsDeadLetterOf(s, m) && !r.matches(delivery{Message: m}) {
 			return ""

@@ -16,7 +16,7 @@ func (r *reader) takes(d delivery) (bool, error) {
 		return true, nil
 	}
 	matches, err := evaluate[bool](r.filter, d)
-	return matches || err != nil && r.keepsFailures(), err
+	return matches || err != nil, err
 }
 
 func (r *reader) matches(d delivery) bool {
@@ -32,8 +32,6 @@ func (r *reader) filterFailure(d delivery) string {
 	}
 	return answer.Text("filter: "+err.Error(), maxReasonBytes)
 }
-
-func (b *Broker) keepsFilterFailures() bool { return b.subscriptionsHave(queue.KeepsFilterFailures) }
 
 // passes reports whether a scan takes a wanted message. A failure of the filter is counted by the scan that moves the
 // main cursor, also if the key is parked.

@@ -11,22 +11,18 @@ import (
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
 
-// A node of the previous release would deliver a message that the filter has failed on.
-func TestFilterFailuresEnterTheWindowAfterActivation(t *testing.T) {
+func TestFilterFailuresEnterTheWindow(t *testing.T) {
 	catalog, err := grains.NewCatalog(queue.Kinds()...)
 	if err != nil {
 		t.Fatal(err)
 	}
-	var active uint32
-	b := New(catalog.WithActive(func(string) uint32 { return active }), &refusingShards{}, shardcall.SystemClock{})
+	b := New(catalog, &refusingShards{}, shardcall.SystemClock{})
 	r, err := b.readerOf(&brokerv1.Config{Settings: &pb.Subscription{Stream: "app.decisions", Filter: "data.n > 1"}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, active = range []uint32{queue.KeepsFilterFailures - 1, queue.KeepsFilterFailures} {
-		if got := r.matches(delivery{Message: &pb.Message{}}); got != (active == queue.KeepsFilterFailures) {
-			t.Errorf("version %d takes the message: %t", active, got)
-		}
+	if !r.matches(delivery{Message: &pb.Message{}}) {
+		t.Error("a message on which the filter fails is skipped, so it cannot become a dead letter")
 	}
 	if r.source.decisions != nil {
 		t.Error("a broker without apps, as retention has, would look up the types of decided events")

@@ -22,12 +22,6 @@ func (b *Broker) Available() bool {
 	return err == nil
 }
 
-// subscriptionsHave reports whether a version of the subscriptions' kind is active.
-func (b *Broker) subscriptionsHave(version uint32) bool {
-	kind, ok := b.catalog.Kind(queue.SubscriptionKind)
-	return ok && b.catalog.ActiveVersion(kind) >= version
-}
-
 // commit journals events, in order per grain, and returns their results. With ask there must be one event.
 func (b *Broker) commit(ctx context.Context, events []actors.Event, ask bool) ([]actors.Result, error) {
 	results := make([]actors.Result, 0, len(events))

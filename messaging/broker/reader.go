@@ -29,8 +29,6 @@ type reader struct {
 	config      *brokerv1.Config
 	source      Source
 	filter, key cel.Program // may be nil
-	// keepsFailures is false until an upgrade from a release that skips the filter's failures has finished.
-	keepsFailures func() bool
 	// turn holds a token while no pull scans. Concurrent scans would be correct, but find the same messages.
 	turn chan struct{}
 	// rotation spreads scans over the shards.
@@ -59,7 +57,7 @@ func (b *Broker) readerOf(c *brokerv1.Config) (*reader, error) {
 		if err != nil {
 			return nil, err
 		}
-		r.source.decisions, r.keepsFailures = newDecisionReader(b.Apps, c.Settings), b.keepsFilterFailures
+		r.source.decisions = newDecisionReader(b.Apps, c.Settings)
 		if len(b.readers) >= maxReaders { // most belong to deleted subscriptions
 			clear(b.readers)
 		}

@@ -33,8 +33,8 @@ func (b *Broker) RestrictSubscription(
 }
 
 // withCreator returns the settings of a new subscription, whose allowed consumers include its creator.
-func (b *Broker) withCreator(requested *pb.Subscription, creator string) *pb.Subscription {
-	if creator == "" || requested.Push != nil || !b.subscriptionsHave(queue.AllowsCreator) {
+func withCreator(requested *pb.Subscription, creator string) *pb.Subscription {
+	if creator == "" || requested.Push != nil {
 		return requested
 	}
 	s := proto.CloneOf(requested)

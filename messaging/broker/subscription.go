@@ -122,7 +122,7 @@ func (b *Broker) CreateSubscriptionAs(
 func (b *Broker) register(
 	ctx context.Context, requested *pb.Subscription, creator string, event *brokerv1.Register,
 ) (_ *pb.Subscription, existed bool, _ error) {
-	s := b.withCreator(requested, creator)
+	s := withCreator(requested, creator)
 	event.Settings = proto.CloneOf(s)
 	result, taken := b.call(ctx, registryGrain, event)
 	if result.GetReason() != queue.NameTaken {

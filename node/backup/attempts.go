@@ -44,8 +44,7 @@ func (w *restoration) markAttempted(ctx context.Context) error {
 
 // eachUntried finds the untried requests in a shard's outboxes, and those that its actors have in flight.
 func (w *restoration) eachUntried(ctx context.Context, x persistence.Rebuild, fn func(key string)) error {
-	eras := x.Logic.Eras(app.ActorKind)
-	if len(eras) > 0 && eras[len(eras)-1].Version > 1 { // otherwise the outboxes may still have to run version 1
+	if len(x.Logic.Eras(app.ActorKind)) > 0 {
 		err := w.eachLogged(ctx, x, func(index uint64, rec *entry.Record) error {
 			for i, f := range rec.Effects {
 				if f.Type == entry.Send && f.Event == outboundType && isEndpoint(string(f.Key)) &&

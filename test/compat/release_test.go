@@ -23,7 +23,7 @@ type release struct {
 }
 
 var (
-	previous = &release{version: "0.8.0-dev", commit: "88cf37ef"}
+	previous = &release{version: "0.9.0-dev", commit: "7b8da649"}
 	current  = &release{version: version.Number(), commit: ".", ldflags: "-X main.upgraded=true"}
 )
 

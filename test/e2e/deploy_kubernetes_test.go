@@ -14,7 +14,7 @@ import (
 )
 
 // previousRelease is the commit of the chart that must upgrade to this one.
-const previousRelease = "88cf37ef"
+const previousRelease = "7b8da649"
 
 // TestDeployKubernetes runs the chart against Kubernetes' API server and controllers. Each step needs those before it.
 func TestDeployKubernetes(t *testing.T) {
@@ -59,7 +59,7 @@ func (k *kubelet) createSecrets() {
 
 func (k *kubelet) checkPermissions() {
 	for request, want := range map[string]string{
-		"get statefulset/granary --subresource=scale": "yes", "update statefulset/granary --subresource=scale": "no",
+		"get statefulset/granary --subresource=scale": "no", "update statefulset/granary --subresource=scale": "no",
 		"get statefulset/granary": "yes", "patch statefulset/granary": "no", "get statefulset/other": "no",
 	} {
 		out, _ := k.api.tool("kubectl", "auth can-i --as=system:serviceaccount:prod:default "+request).Output()

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/actors"
-	"github.com/granary-dev/granary/apps/registry/capability"
 	"github.com/granary-dev/granary/cluster/routing/shardcall"
 	"github.com/granary-dev/granary/grains/app"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -40,9 +39,6 @@ func (s *Service) faultEvents(ctx context.Context, name string, reports []*pb.Fa
 		return nil
 	}
 	for _, report := range reports {
-		if !capability.Active(s.Grains.Catalog) { // a replica on the previous release would get another state
-			report.Dropped = nil
-		}
 		event, err := s.Grains.Event(app.FaultsGrain(name), report)
 		if err != nil {
 			return nil

@@ -1,25 +1,29 @@
 package capability
 
 import (
+	"bytes"
+	"io/fs"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
-	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/granary-dev/granary/cluster/lifecycle/versions"
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/app"
+	"github.com/granary-dev/granary/grains/app/kinds"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
-	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
 func TestNewKeysWaitForTheUpgrade(t *testing.T) {
-	upgraded, err := grains.NewCatalog(&grains.Definition{Name: app.RegistryKind, Version: previousRegistry + 1})
+	upgraded, err := grains.NewCatalog(&grains.Definition{Name: app.RegistryKind, Version: 2})
 	if err != nil {
 		t.Fatal(err)
 	}
-	held := upgraded.WithActive(func(string) uint32 { return previousRegistry })
+	held := upgraded.WithActive(func(string) uint32 { return 1 })
 	listed := newKeys
 	t.Cleanup(func() { newKeys = listed })
 	newKeys = map[protoreflect.FullName]string{
@@ -43,32 +47,53 @@ func TestNewKeysWaitForTheUpgrade(t *testing.T) {
 	}
 }
 
-func TestHeldApplyHasOnlyKnownFields(t *testing.T) {
-	upgraded, err := grains.NewCatalog(&grains.Definition{Name: app.RegistryKind, Version: previousRegistry + 1})
+// While the registry kind has the previous release's version, every gate is open, even beside that release's nodes.
+func TestGatesNeedANewRegistryVersion(t *testing.T) {
+	catalog, err := grains.NewCatalog(kinds.All()...)
 	if err != nil {
 		t.Fatal(err)
 	}
-	with := func(field *appv1.Field) *pb.Apply {
-		return &pb.Apply{Spec: &appv1.Spec{Events: []*appv1.EventSpec{{Fields: []*appv1.Field{field}}},
-			Entities: []*appv1.EntitySpec{{Key: []*appv1.Field{proto.CloneOf(field)}}}}}
+	floor := versions.FloorOf(catalog)
+	if !Active(catalog) {
+		t.Error("the gates never open")
 	}
-	e := with(&appv1.Field{Required: true, RequiredBy: "limit", SummedBy: "limit"})
-	e.Restores, e.Spec.Defaults = 2, 1
-	e.Spec.Events[0].Implicit, e.Spec.Events[0].StoreDeclared = true, true
-	whole, want := proto.CloneOf(e), with(&appv1.Field{Required: true})
-	want.Spec.Events[0].Implicit = true
-	HoldBack(upgraded, e)
-	if !proto.Equal(e, whole) {
-		t.Errorf("after the upgrade: got %v", e)
+	if !Active(catalog.WithActive(func(kind string) uint32 { return floor[kind] })) {
+		return
 	}
-	HoldBack(upgraded.WithActive(func(string) uint32 { return previousRegistry }), e)
-	if !proto.Equal(e, want) {
-		t.Errorf("during the upgrade: got %v", e)
+	gates := callers(t)
+	if len(newKeys) > 0 {
+		gates = append(gates, "newKeys")
+	}
+	if len(gates) > 0 {
+		t.Errorf("the gates in %v hold nothing back: raise the version of %s, or delete them if they are for release %s",
+			gates, app.RegistryKind, versions.FloorRelease)
 	}
 }
 
+// callers returns the files that call [Active] or [Check].
+func callers(t *testing.T) (files []string) {
+	visit := func(path string, _ fs.DirEntry, err error) error {
+		if err != nil || filepath.Ext(path) != ".go" {
+			return err
+		}
+		text, err := os.ReadFile(path)
+		for _, gate := range []string{"Active(", "Check("} {
+			if bytes.Contains(text, []byte("capability."+gate)) {
+				files = append(files, path)
+			}
+		}
+		return err
+	}
+	for _, layer := range []string{"apps", "messaging", "query", "gateway"} {
+		if err := filepath.WalkDir(filepath.Join("../../..", layer), visit); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return files
+}
+
 func TestEveryNewKeyIsListed(t *testing.T) {
-	const previousKeys = 231 // the fields and enum values of the previous release
+	const previousKeys = 237 // the fields and enum values of the previous release
 	keys := map[protoreflect.FullName]bool{}
 	addKeys(t, keys, (&appv1.Spec{}).ProtoReflect().Descriptor())
 	for name := range newKeys {
@@ -76,11 +101,8 @@ func TestEveryNewKeyIsListed(t *testing.T) {
 			t.Errorf("%s is no field or enum value of a Spec", name)
 		}
 	}
-	for _, name := range newRecords {
-		delete(keys, name)
-	}
 	if added := len(keys) - previousKeys; added != len(newKeys) {
-		t.Errorf("Spec has %d new fields and enum values beside newRecords, but newKeys lists %d", added, len(newKeys))
+		t.Errorf("Spec has %d new fields and enum values, but newKeys lists %d", added, len(newKeys))
 	}
 }
 
@@ -101,25 +123,5 @@ func addKeys(t *testing.T, keys map[protoreflect.FullName]bool, m protoreflect.M
 				keys[field.Enum().Values().Get(j).FullName()] = true
 			}
 		}
-	}
-}
-
-func TestNewScriptsWaitForTheUpgrade(t *testing.T) {
-	upgraded, err := grains.NewCatalog(&grains.Definition{Name: app.RegistryKind, Version: previousRegistry + 1})
-	if err != nil {
-		t.Fatal(err)
-	}
-	held := upgraded.WithActive(func(string) uint32 { return previousRegistry })
-	file := &appv1.Spec{Actors: []*appv1.ActorSpec{{File: "a.star", Script: "math = 1"}}}
-	if err := CheckFile(held, file); err != nil {
-		t.Errorf("an old script: %v", err)
-	}
-	file.Actors = append(file.Actors, &appv1.ActorSpec{File: "b.star", Script: "X = math.pi"})
-	if err := CheckFile(upgraded, file); err != nil {
-		t.Errorf("after the upgrade: %v", err)
-	}
-	err = CheckFile(held, file)
-	if err == nil || answer.Of(err).Reason != answer.UpgradePending || !strings.Contains(err.Error(), "math in b.star") {
-		t.Errorf("during the upgrade: %v", err)
 	}
 }

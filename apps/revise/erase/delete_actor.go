@@ -11,9 +11,6 @@ import (
 
 // DeleteActor is ActorService.DeleteActor.
 func (s *Service) DeleteActor(ctx context.Context, req *appv1.DeleteActorRequest) (*appv1.DeleteActorResponse, error) {
-	if _, err := s.Grains.Kind(app.ErasureKind); err != nil {
-		return nil, err
-	}
 	res, err := s.Actors.Delete(ctx, req)
 	if err != nil {
 		return nil, err

@@ -119,9 +119,6 @@ func (j *job) report(ctx context.Context, done float64) {
 // recallScope adds what earlier attempts have found, because they may have deleted what led to it. Others may have used
 // a text or a key since, so the texts are checked again, and a grain counts only if it is gone.
 func (s *survey) recallScope(ctx context.Context) error {
-	if _, err := s.Grains.Kind(app.ErasureKind); err != nil { // even a dry run waits for the upgrade
-		return err
-	}
 	for _, id := range s.jobIDs() {
 		err := s.Grains.FoldInputs(ctx, app.ErasureKind, app.ErasureRef(s.name, id).Key, new(uint64),
 			func(r *entry.Record) error {

@@ -25,7 +25,7 @@ func (s *Service) ListErasures(ctx context.Context, req *appv1.ListErasuresReque
 
 // Unfinished returns the erasures of all apps that are running, were interrupted or have failed.
 func (s *Service) Unfinished(ctx context.Context) ([]*appv1.ErasureStatus, error) {
-	if _, err := s.Grains.Kind(app.ErasuresKind); err != nil { // none starts before the upgrade is complete
+	if _, err := s.Grains.Kind(app.ErasuresKind); err != nil { // the node runs no apps
 		return nil, nil
 	}
 	state := &pb.Erasures{}

@@ -72,9 +72,6 @@ type survey struct {
 
 // newSurvey checks a request.
 func (s *Service) newSurvey(ctx context.Context, req *appv1.DeleteEntityRequest) (*survey, error) {
-	if _, err := s.Grains.Kind(app.ErasureKind); err != nil { // even a preview needs the search of every leader
-		return nil, err
-	}
 	a, err := s.Apps.LoadFresh(ctx, req.App)
 	if err != nil {
 		return nil, err

@@ -101,7 +101,7 @@ func indexVersion(v *plan.Version) uint64 {
 
 // readIndexes returns each shard's response for a source, once all have built their indexes.
 func (q *search) readIndexes(ctx context.Context, source, after string, limit int) ([]*pb.QueueResponse, error) {
-	req := &pb.QueueRequest{List: proto.CloneOf(q.filter), MajorUnits: true} // release 0.8.0 needs it
+	req := &pb.QueueRequest{List: proto.CloneOf(q.filter)}
 	req.List.Source, req.List.PageToken, req.List.PageSize = source, after, uint32(limit)
 	var state *pb.App
 	if source != Accounts {

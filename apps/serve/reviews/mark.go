@@ -18,7 +18,6 @@ import (
 	"github.com/granary-dev/granary/grains/app/spec"
 	"github.com/granary-dev/granary/grains/system/review"
 	"github.com/granary-dev/granary/internal/excerpt"
-	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 	reviewv1 "github.com/granary-dev/granary/proto/granary/review/v1"
 )
@@ -135,41 +134,12 @@ func errChanged(r *pb.Review) error {
 
 func (s Service) give(ctx context.Context, name string, o *pb.OpenReview, e *pb.GiveVerdict) error {
 	c, m := s.Apps.Grains, e.Verdict.Mark
-	if kind, _ := c.Catalog.Kind(review.KindName); c.Catalog.ActiveVersion(kind) < review.GiveVersion {
-		return s.giveDuringUpgrade(ctx, name, o, e.Verdict)
-	}
 	err := s.commit(ctx, e, m.Time, review.Grain(name))
 	if err == nil && o.Payment != nil && !m.Dismissed {
 		// The caller may read the account next. If its shard is unavailable, the label follows later.
 		ctx, cancel := context.WithTimeout(ctx, labelTimeout)
 		defer cancel()
 		_ = s.Barrier.AwaitShards(ctx, c.Table().Shard("", review.KindName, name))
-	}
-	return err
-}
-
-// giveDuringUpgrade sends the events of release 0.8.0, whose turns check no revision.
-func (s Service) giveDuringUpgrade(ctx context.Context, name string, o *pb.OpenReview, v *pb.ResolveReview) error {
-	m := v.Mark
-	if o.Payment == nil {
-		return s.commit(ctx, v, m.Time, review.Grain(name))
-	}
-	// The label goes first and also resolves the case, so a failure loses only the reviewer's name and note. Both carry
-	// one time, so the case agrees with the labels even if two reviewers mark it at once.
-	if !m.Dismissed {
-		if err := s.labelPayment(ctx, o, m); err != nil {
-			return err
-		}
-	}
-	return s.commit(ctx, m, m.Time, review.Grain(name))
-}
-
-func (s Service) labelPayment(ctx context.Context, o *pb.OpenReview, m *pb.MarkReview) error {
-	// The id alone comes first, because the charge may name another merchant than its Authorize did.
-	p, grain := o.Payment, Accounts+"/"+o.Payment.Account
-	err := s.commit(ctx, &accountv1.Labelled{TransactionId: p.TransactionId, Fraud: m.Fraud}, m.Time, grain)
-	if err != nil && answer.Of(err).Reason == answer.Rejected {
-		err = s.commit(ctx, review.PaymentLabel(o, m), m.Time, grain)
 	}
 	return err
 }

@@ -8,7 +8,6 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/apps/registry"
-	"github.com/granary-dev/granary/apps/registry/capability"
 	"github.com/granary-dev/granary/apps/stored/entities"
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/cluster/routing/shardcall"
@@ -54,8 +53,7 @@ func idOwners(c *pb.Case) []string {
 
 // checksLabels reports whether the batch's labels must name one event. A decided event never waits for that check.
 func (b *Batch) checksLabels() bool {
-	return len(b.routed.Gives) > 0 && !b.decides() && b.loaded.Active.Spec.Defaults > 0 &&
-		capability.Active(b.service.Grains.Catalog)
+	return len(b.routed.Gives) > 0 && !b.decides() && b.loaded.Active.Spec.Defaults > 0
 }
 
 // checkLabelledIDs refuses a request with an ambiguous label.

@@ -9,7 +9,6 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/granary-dev/granary/actors"
-	"github.com/granary-dev/granary/apps/registry/capability"
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/grains/app/eval"
 	"github.com/granary-dev/granary/grains/app/plan"
@@ -69,8 +68,7 @@ func replaysLimit(t *plan.Target, at, newest int64) bool {
 // startAttempt starts one commit of the first waiting events.
 func (b *Batch) startAttempt(ctx context.Context) {
 	if b.attempts == nil {
-		b.attempts = &attempts{waiting: b.indexes(), nonce: rand.Uint64(),
-			replays: !capability.Active(b.service.Grains.Catalog)} // an owner of 0.8.0 does not ask for it
+		b.attempts = &attempts{waiting: b.indexes(), nonce: rand.Uint64()}
 	}
 	a := b.attempts
 	events := make([]actors.Event, min(len(a.waiting), b.commitSize()))

@@ -9,7 +9,6 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/routing/answer"
 	"github.com/granary-dev/granary/cluster/routing/shardcall"
-	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/app"
 	"github.com/granary-dev/granary/grains/app/kinds/actorkind"
 	pb "github.com/granary-dev/granary/proto/granary/actor/v1"
@@ -111,12 +110,6 @@ func (s *Service) creationOf(ctx context.Context, actor string) (int64, error) {
 }
 
 func (s *Service) deleteAll(ctx context.Context, shard uint64, keys []string) (err error) {
-	if !s.upgraded() { // the leader may lack dropMethod
-		for i := 0; err == nil && i < len(keys); i++ {
-			_, err = s.Grains.DeleteGrain(ctx, grains.Ref{Kind: app.OutboxKind, Key: keys[i]})
-		}
-		return err
-	}
 	for batch := range slices.Chunk(keys, dropBatch) {
 		_, err = dropMethod.OnShard(ctx, s.Grains.Caller, shard, &pb.DropOutboxes{Keys: batch})
 		if err != nil {

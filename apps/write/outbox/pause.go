@@ -27,10 +27,8 @@ func (s *Service) readPause(ctx context.Context, key string) *pb.Outbox {
 
 // pause stops the attempts for an outbox's endpoint for a time, and shows the reason in the app's status.
 func (s *Service) pause(ctx context.Context, key, reason string, duration time.Duration) {
-	if s.upgraded() {
-		_, _ = s.Grains.CommitToAll(s.briefly(ctx), &pb.Pause{Reason: reason, Duration: duration.Microseconds()},
-			pauseGrain(key))
-	}
+	_, _ = s.Grains.CommitToAll(s.briefly(ctx), &pb.Pause{Reason: reason, Duration: duration.Microseconds()},
+		pauseGrain(key))
 }
 
 func pauseGrain(key string) string { return app.OutboxKind + "/" + actorkind.PauseKey(key) }

@@ -107,12 +107,7 @@ func (s *Service) prepare(ctx context.Context, o *pb.Outbound) (request endpoint
 // Start must precede each attempt of the HTTP request in an outbox that has just been read. It reports whether an
 // earlier attempt may have been made.
 func (s *Service) Start(ctx context.Context, key string, box *pb.Outbox) (repeat bool, _ error) {
-	switch {
-	case !s.upgraded() && !box.Untried: // version 1 knows only the attempts that have been reported
-		return box.Failure != "", nil
-	case !s.upgraded():
-		return false, errOutdated
-	case !box.Untried:
+	if !box.Untried {
 		return true, nil
 	}
 	started := &pb.Started{}
@@ -121,12 +116,6 @@ func (s *Service) Start(ctx context.Context, key string, box *pb.Outbox) (repeat
 		err = errOutdated
 	}
 	return false, err
-}
-
-// upgraded reports whether outboxes take Start and Pause.
-func (s *Service) upgraded() bool {
-	kind, err := s.Grains.Kind(app.OutboxKind)
-	return err == nil && s.Grains.Catalog.ActiveVersion(kind) > 1
 }
 
 // isDown reports whether a status is about the whole endpoint. A 500 may be due to one request.

@@ -491,8 +491,8 @@ class AsyncApp:
 
         With `merge`, an added row keeps the stored values of the columns that it lacks.
         """
-        edit = {"add": _list_rows(add), "remove": _list_rows(remove)}
-        body = dumps({**edit, "merge": True} if merge else edit, protobuf=False)  # release 0.8.0 refuses the member
+        edit = {"add": _list_rows(add), "remove": _list_rows(remove), "merge": merge}
+        body = dumps(edit, protobuf=False)
         response = await self._call(Request(self._path("lists", name, "edit"), body), timeout, hedge=False)
         return int(response["changed"])
 

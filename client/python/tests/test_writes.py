@@ -149,4 +149,4 @@ class Writes(TestCase):
         app = self.client(node).app("a")
         app.edit_list("l", add=[{"key": "k", "rank": 1}], merge=True)
         app.edit_list("l", add=["k"])
-        self.assertEqual([call.body.get("merge") for call in node.calls], [True, None])
+        self.assertEqual([call.body.get("merge") for call in node.calls], [True, False])

@@ -371,7 +371,7 @@ export class App {
     }: CallOptions & { add?: readonly ListRow[]; remove?: readonly KeyPart[]; merge?: boolean },
   ): Promise<number> {
     const path = this.#path('lists', name, 'edit');
-    const body = stringify({ add: add.map(listRow), remove: remove.map(keyText), ...(merge && { merge }) });
+    const body = stringify({ add: add.map(listRow), remove: remove.map(keyText), merge });
     const call = this.#transport.start(options);
     return (await call.send<{ changed: number }>({ path, body }, { hedge: false })).changed;
   }

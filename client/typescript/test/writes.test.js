@@ -158,5 +158,5 @@ test('a list edit merges only if asked', async (t) => {
   await app.editList('l', { add: [{ key: 'k', rank: 1 }], merge: true });
   await app.editList('l', { add: ['k'], merge: false });
   const merges = node.calls.map(({ body }) => body.merge);
-  assert.deepEqual(merges, [true, undefined]);
+  assert.deepEqual(merges, [true, false]);
 });

@@ -12,22 +12,25 @@ import (
 )
 
 // FloorRelease is the previous release: the oldest whose nodes may run beside this one, and whose versions it can hold.
-const FloorRelease = "0.8.0"
+const FloorRelease = "0.9.0"
 
 // floorKinds are the versions of the built-in kinds in [FloorRelease].
 var floorKinds = map[string]uint32{
-	"account": 5, "demand": 2, "feed": 1, "heartbeat": 1, "inbox": 1, "instrument": 1, "job": 1, "lane": 1,
+	"account": 8, "demand": 2, "feed": 1, "heartbeat": 1, "inbox": 1, "instrument": 1, "job": 1, "lane": 1,
 	"merchant": 3, "monitor": 2, "portfolio": 1, "probe": 1, "product": 2, "shipment": 1, "user": 3,
 
-	"granary.actor": 1, "granary.app": 4, "granary.apps": 1, "granary.auth": 1, "granary.backfill": 2,
-	"granary.broker": 1, "granary.case": 5, "granary.combiner": 1, "granary.deletions": 2, "granary.entity": 6,
-	"granary.faults": 1, "granary.import": 2, "granary.learner": 4, "granary.listpart": 1, "granary.lists": 3,
-	"granary.model": 1, "granary.monitor": 2, "granary.order": 1, "granary.outbox": 1, "granary.outlet": 1,
-	"granary.policy": 3, "granary.producer": 2, "granary.retention": 3, "granary.review": 2, "granary.scorer": 2,
-	"granary.sources": 1, "granary.subscription": 5, "granary.tally": 3, "granary.timer": 2, "granary.timerqueue": 2,
-	"granary.top-sellers": 1, "granary.topic": 1, "granary.trainer": 3, "granary.trending": 1, "granary.view": 1,
-	"granary.views": 1,
+	"granary.actor": 2, "granary.app": 5, "granary.apps": 1, "granary.auth": 1, "granary.backfill": 2,
+	"granary.broker": 1, "granary.case": 6, "granary.combiner": 1, "granary.deletions": 2, "granary.entity": 7,
+	"granary.erasure": 1, "granary.erasures": 1, "granary.faults": 1, "granary.import": 2, "granary.learner": 5,
+	"granary.listpart": 1, "granary.lists": 4, "granary.model": 1, "granary.monitor": 2, "granary.order": 1,
+	"granary.outbox": 2, "granary.outlet": 2, "granary.policy": 3, "granary.producer": 2, "granary.retention": 3,
+	"granary.review": 3, "granary.scorer": 2, "granary.sources": 1, "granary.subscription": 6, "granary.tally": 3,
+	"granary.timer": 2, "granary.timerqueue": 2, "granary.top-sellers": 1, "granary.topic": 1, "granary.trainer": 3,
+	"granary.trending": 1, "granary.view": 1, "granary.views": 1,
 }
+
+// floorMarker is a kind that [FloorRelease] has added. Backups record kinds but no versions, so it shows their release.
+const floorMarker = "granary.erasure"
 
 // Floor has the oldest version of each built-in kind that may run new turns.
 //
@@ -80,7 +83,8 @@ func (f Floor) exceedsDirectory(id persistence.Identity) bool {
 	case id.Active != nil:
 		return f.exceeds(placement.Versions(*id.Active))
 	case id.Restored:
-		return id.Kinds == nil // backups record no versions, and before 0.8.0 no kinds
+		_, marked := id.Kinds[floorMarker]
+		return id.Kinds == nil || f[floorMarker] != 0 && !marked // backups before 0.8.0 record no kinds
 	}
 	return id.NodeID != 0 // releases up to 0.5.0 record no versions; a node without an id has no data
 }

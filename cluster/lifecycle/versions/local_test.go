@@ -8,6 +8,7 @@ import (
 
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/catalog"
+	"github.com/granary-dev/granary/internal/clusterversion"
 	"github.com/granary-dev/granary/persistence"
 )
 
@@ -42,20 +43,25 @@ func TestWhichDirectoriesCanBeHeld(t *testing.T) {
 	active := func(cluster uint32, kinds map[string]uint32) persistence.Identity {
 		return persistence.Identity{NodeID: 1, Active: &persistence.Versions{Cluster: cluster, Kinds: kinds}}
 	}
+	restored := func(kinds map[string][]string) persistence.Identity {
+		return persistence.Identity{NodeID: 1, Restored: true, Kinds: kinds}
+	}
+	const cluster = clusterversion.Floor
 	for name, c := range map[string]struct {
 		id   persistence.Identity
 		want bool
 	}{
-		"at the floor":                {active(7, floorKinds), true},
-		"without a built-in kind":     {active(7, map[string]uint32{"user": 3}), true},
-		"an older kind":               {active(7, map[string]uint32{"user": 2}), false},
-		"an older cluster version":    {active(6, floorKinds), false},
+		"at the floor":                {active(cluster, floorKinds), true},
+		"without a built-in kind":     {active(cluster, map[string]uint32{"user": 3}), true},
+		"an older kind":               {active(cluster, map[string]uint32{"user": 2}), false},
+		"an older cluster version":    {active(cluster-1, floorKinds), false},
 		"without recorded versions":   {persistence.Identity{NodeID: 1}, false},
 		"waiting to join":             {persistence.Identity{}, true},
-		"restored from 0.8.0":         {persistence.Identity{NodeID: 1, Restored: true, Kinds: map[string][]string{}}, true},
-		"restored from an older copy": {persistence.Identity{NodeID: 1, Restored: true}, false},
+		"restored from 0.9.0":         {restored(map[string][]string{"granary.app": nil, "granary.erasure": nil}), true},
+		"restored from 0.8.0":         {restored(map[string][]string{"granary.app": nil}), false},
+		"restored from an older copy": {restored(nil), false},
 	} {
-		floor := FloorOf(catalog.Builtin())
+		floor := Floor(floorKinds)
 		if err := floor.CheckHold(c.id, true); (err == nil) != c.want {
 			t.Errorf("%s: got %v", name, err)
 		}

@@ -2,6 +2,6 @@ apiVersion: v2
 name: granary
 description: A Granary virtual-actor cluster
 type: application
-version: 0.9.0-dev
-appVersion: 0.9.0-dev
+version: 0.10.0-dev
+appVersion: 0.10.0-dev
 kubeVersion: ">=1.27.0-0"

@@ -1,7 +1,6 @@
 package review_test
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -10,21 +9,11 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/granary-dev/granary/apps"
 	"github.com/granary-dev/granary/apps/serve/reviews"
-	"github.com/granary-dev/granary/cluster/routing/shardcall"
-	"github.com/granary-dev/granary/grains/account"
-	"github.com/granary-dev/granary/grains/account/fraud"
-	"github.com/granary-dev/granary/grains/account/merchant"
-	"github.com/granary-dev/granary/grains/system/review"
-	"github.com/granary-dev/granary/node"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
-	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
 	pb "github.com/granary-dev/granary/proto/granary/review/v1"
 	"github.com/granary-dev/granary/test/testkit"
-	"github.com/granary-dev/granary/test/testkit/testapp"
-	"github.com/granary-dev/granary/test/testkit/testnode"
 )
 
 // forEachSource runs a test on the open case "a" of an app and of an account. chargeback labels it as fraud, dated some
@@ -215,36 +204,5 @@ func TestVerdictsOutlastAnEditThatReopensTheirCase(t *testing.T) {
 	d.await("a:open")
 	if got := verdictsText(d.get(c).Verdicts); got != "dismissed anonymous a test" {
 		t.Errorf("the case has the verdicts %q", got)
-	}
-}
-
-func TestVerdictsDuringAnUpgrade(t *testing.T) {
-	t.Parallel()
-	catalog := testapp.Catalog(account.Kind.MustDefine(), merchant.Kind.MustDefine())
-	n := testnode.Start(t, node.Options{Catalog: catalog, Shards: 2})
-	held := catalog.WithActive(func(name string) uint32 {
-		kind, _ := catalog.Kind(name)
-		if name == review.KindName {
-			return review.GiveVersion - 1
-		}
-		return kind.Version
-	})
-	s, ctx := apps.New(held, n.Router(), shardcall.SystemClock{}).Reviews, t.Context()
-	attempt := &accountv1.Authorize{TransactionId: "a", Merchant: "m", AmountCents: 100}
-	err := errors.Join(s.Apps.Grains.Ask(ctx, fraud.PolicyGrain, largeAmounts(), &fraudv1.ActivePolicy{}),
-		s.Apps.Grains.Ask(ctx, "account/ada", attempt, &accountv1.Decision{}), s.Barrier.AwaitAll(ctx))
-	cases, _, listErr := s.List(ctx, []string{reviews.Accounts}, &pb.ListCasesRequest{}, "", 1)
-	if len(cases) != 1 {
-		t.Fatal(cases, err, listErr)
-	}
-	req := &pb.MarkCaseRequest{Name: cases[0].Name, State: fraudulent, SeenRevision: &cases[0].Revision}
-	_, err = s.Mark(ctx, req, reviews.Reviewer{Principal: "bob"})
-	state := &accountv1.Account{}
-	if err := errors.Join(err, s.Apps.Grains.Get(ctx, "account/ada", state)); err != nil || state.FraudCount != 1 {
-		t.Fatalf("the account has %d frauds: %v", state.FraudCount, err)
-	}
-	_, err = s.Mark(ctx, req, reviews.Reviewer{Principal: "eve"})
-	if !strings.Contains(fmt.Sprint(err), "bob has marked it as fraud") {
-		t.Errorf("the second verdict gets %v", err)
 	}
 }

@@ -25,7 +25,6 @@ type loader struct {
 	units map[string]*unit
 	// loading has the paths of the files whose loads are in progress.
 	loading []string
-	modules []string
 }
 
 // unit is a compiled file.
@@ -137,12 +136,7 @@ func (l *loader) execute(u *unit, parsed *syntax.File) (starlark.StringDict, err
 	for local, i := range u.imports {
 		known[local] = i.from.globals[i.name]
 	}
-	compiled, err := starlark.FileProgram(parsed, func(name string) bool {
-		if modules.Has(name) { // the file has no variable of that name
-			l.modules = append(l.modules, name)
-		}
-		return known.Has(name)
-	})
+	compiled, err := starlark.FileProgram(parsed, known.Has)
 	if err != nil {
 		return nil, err
 	}

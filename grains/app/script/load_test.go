@@ -117,19 +117,3 @@ func TestSharedFilesCountInTheLimit(t *testing.T) {
 		}
 	}
 }
-
-func TestNewFeaturesAreFound(t *testing.T) {
-	for text, want := range map[string]string{
-		"load('rate.star', 'RATE')": "load", "X = math.pi": "the module math", "def _migrate(ctx): pass": "_migrate",
-		"def _f(c): c.every(1)": "ctx.every", "def _f(c): c.cancel_request": "ctx.cancel_request",
-		"def _f(c): c.call(1, 2, 3, 4, 5, 6)":         "the argument timeout of ctx.call",
-		"def _f(c): c.answer(1, error = 2)":           "the argument error of ctx.answer",
-		"def _f(c): c.http(1, 2, 3, **{'form': 1})":   "the argument form of ctx.http",
-		"def _f(c): c.http(1, 2)":                     "ctx.http without a body",
-		"def _f(c): c.http(1, 2, body = 3, keep = 4)": "",
-	} {
-		if got := must(compileWith(text, sharedFiles)).NewFeature(); got != want {
-			t.Errorf("%s: got %q, want %q", text, got, want)
-		}
-	}
-}

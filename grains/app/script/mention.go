@@ -8,13 +8,13 @@ import (
 
 // mentions has what a part of a script names. It serves the checks that precede a run.
 type mentions struct {
-	// literals has the strings, names the variables, and members what follows a dot.
-	literals, names, members map[string]bool
-	effects                  []effectCall
+	// literals has the strings, and names the variables.
+	literals, names map[string]bool
+	effects         []effectCall
 }
 
 func newMentions() *mentions {
-	return &mentions{literals: map[string]bool{}, names: map[string]bool{}, members: map[string]bool{}}
+	return &mentions{literals: map[string]bool{}, names: map[string]bool{}}
 }
 
 // effectParameters has those of the methods of ctx whose calls are checked. No other value has such methods, so a

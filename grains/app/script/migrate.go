@@ -16,7 +16,7 @@ const MigrateMethod = "_migrate"
 func (r *run) migrate() error {
 	p, turn := r.program, r.turn
 	_, migrates := p.functions[MigrateMethod]
-	if turn.Script == nil || *turn.Script == p.Digest || !migrates && *turn.Script == 0 {
+	if turn.Script == p.Digest || !migrates && turn.Script == 0 {
 		return nil
 	}
 	r.outcome.Script = p.Digest

@@ -57,8 +57,8 @@ func TestModules(t *testing.T) {
 
 func TestVariablesHideTheModules(t *testing.T) {
 	p := must(script.Compile("a.star", "json = 1\ndef f(ctx, time = 2):\n  math = 3\n  return [json, time, math]\n"))
-	if result, _ := run(t, p, "{}"); result.Text != "[1,2,3]" || p.NewFeature() != "" {
-		t.Errorf("got %s and %q", result.Text, p.NewFeature())
+	if result, _ := run(t, p, "{}"); result.Text != "[1,2,3]" {
+		t.Errorf("got %s", result.Text)
 	}
 }
 

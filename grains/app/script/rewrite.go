@@ -253,7 +253,6 @@ func (w *rewriter) literal(e *syntax.Literal) {
 
 // member charges the methods of strings, lists and so on. Those of ctx charge for themselves.
 func (w *rewriter) member(e *syntax.DotExpr, assigned bool) syntax.Expr {
-	w.members[e.Name.Name] = true
 	w.values(&e.X)
 	isContext := nameOf(e.X) == "ctx"
 	switch {

@@ -24,8 +24,8 @@ type Turn struct {
 	Args, State, Defaults *pb.Node
 	// LastID is the highest id of a timer, request or waiter so far.
 	LastID int64
-	// Script is the digest that the actor has stored. Without it, no migration runs.
-	Script *uint64
+	// Script is the digest that the actor has stored.
+	Script uint64
 	// IsThen makes a rejection a failure, because it would silently lose the result of a call that has taken effect.
 	IsThen bool
 	// Withheld is the part of [MaxSteps] that the turn may not use.

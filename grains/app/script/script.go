@@ -58,8 +58,6 @@ type Program struct {
 	functions map[string]*function
 	// reachable has the mentions of the script, and of the shared code that it can reach.
 	reachable []*mentions
-	// modules has the names of the predeclared modules that it uses.
-	modules []string
 }
 
 type function struct {
@@ -102,7 +100,7 @@ func CompileWith(file, text string, read func(path string) (string, error)) (*Pr
 	if err != nil {
 		return nil, p.explain(err)
 	}
-	p.Shared, p.modules, p.reachable = l.shared(), l.modules, main.reachable()
+	p.Shared, p.reachable = l.shared(), main.reachable()
 	p.Digest = digestOf(text, p.Shared)
 	p.addMethods(main.globals)
 	p.checkCalls()

@@ -11,14 +11,6 @@ import (
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
 
-// KeepsFilterFailures is the first version of the subscriptions' kind whose window may have messages on which the
-// filter fails. Nodes that lack this version would deliver them.
-const KeepsFilterFailures = 6
-
-// AllowsCreator is the first version of the subscriptions' kind whose allowed consumers include the creator. Nodes
-// that lack this version would refuse to repeat the request that created such a subscription.
-const AllowsCreator = 6
-
 var subscriptionKind = grains.Kind[*brokerv1.Subscription]{
 	Name: SubscriptionKind, Version: 6, Doc: "the cursors and leases of a durable subscription",
 	SnapshotEvery: 256,

@@ -32,9 +32,9 @@ func Verdict(d *accountv1.Decision) (outcome, rule string) {
 	return strings.ToLower(strings.TrimPrefix(d.GetOutcome().String(), "OUTCOME_")), rule
 }
 
-// PaymentLabel returns the label of a verdict on an account's case. It is complete, because the account may have
+// paymentLabel returns the label of a verdict on an account's case. It is complete, because the account may have
 // forgotten the transaction.
-func PaymentLabel(o *pb.OpenReview, m *pb.MarkReview) *accountv1.Labelled {
+func paymentLabel(o *pb.OpenReview, m *pb.MarkReview) *accountv1.Labelled {
 	p := o.Payment
 	return &accountv1.Labelled{TransactionId: p.TransactionId, Fraud: m.Fraud, Merchant: p.Merchant,
 		ChargedAtMicros: p.AtMicros, Attempt: !o.Charged && p.Decision.GetOutcome() == accountv1.Outcome_OUTCOME_DECLINE}

@@ -26,8 +26,6 @@ const (
 	Accounts = "_account"
 	// OpenSeq is the seq of a case that has never been closed.
 	OpenSeq = 1
-	// GiveVersion is the version of the kind that added GiveVerdict and the history.
-	GiveVersion = 3
 
 	// reopenedSeq follows the OpenReview, a verdict, its label and a label that contradicts it.
 	reopenedSeq = 4
@@ -36,7 +34,7 @@ const (
 
 // Kind is the declaration of the kind.
 var Kind = grains.Kind[*pb.Review]{
-	Name: KindName, Version: GiveVersion, Doc: "A case of the review queue.", OneEvent: true,
+	Name: KindName, Version: 3, Doc: "A case of the review queue.", OneEvent: true,
 	Streams: []string{LabelStream},
 	Handlers: handlers{
 		grains.On(open), grains.On(markOrContradict), grains.On(removeOrReopen), grains.On(giveUnchecked), grains.On(give),

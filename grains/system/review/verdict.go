@@ -34,14 +34,14 @@ func give(t *grains.Turn, s *pb.Review, e *pb.GiveVerdict) error {
 			return err
 		}
 	} else if m.Labelled {
-		t.Send("account/"+payment.Account, PaymentLabel(s.Opened, m))
+		t.Send("account/"+payment.Account, paymentLabel(s.Opened, m))
 	}
 	s.Mark, s.Contradiction = m, nil
 	revise(t, s, before)
 	return nil
 }
 
-// giveUnchecked takes a verdict from a gateway that does not know yet that version 3 is active.
+// giveUnchecked replays the verdicts of gateways that did not know yet that version 3 was active.
 func giveUnchecked(t *grains.Turn, s *pb.Review, e *pb.ResolveReview) error {
 	return give(t, s, &pb.GiveVerdict{Verdict: e})
 }

@@ -1,6 +1,6 @@
 {{- if include "granary.rbac" . }}
 {{- $name := include "granary.name" . }}
-# A stopping node reads its StatefulSet, to tell a scale-in from a restart. Nodes of 0.8.0 read its scale.
+# A stopping node reads its StatefulSet, to tell a scale-in from a restart.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -8,7 +8,7 @@ metadata:
   labels: {{- include "granary.labels" . | nindent 4 }}
 rules:
   - apiGroups: [apps]
-    resources: [statefulsets, statefulsets/scale]
+    resources: [statefulsets]
     resourceNames: [{{ quote $name }}]
     verbs: [get]
 ---

@@ -37,9 +37,8 @@ const version1, version2 logic = 1, 2
 
 // Kinds returns the kinds for one node, which share its counts of calls. Scripts print to output, if it is set.
 func Kinds(output func(actor, text string)) []*grains.Definition {
-	chains, families := newChains(), &families{counts: lru.New[familyID, *family](maxChains)}
+	n := &node{output: output, chains: newChains(), families: &families{counts: lru.New[familyID, *family](maxChains)}}
 	handlers := func(v logic, more ...grains.Handler[*pb.Actor]) grains.Handlers[*pb.Actor] {
-		n := &node{logic: v, output: output, chains: chains, families: families}
 		return append(more,
 			grains.OnRead(lookupsOf[*pb.Call], n.evaluateCall, v.called),
 			grains.OnRead(lookupsOf[*pb.Result], n.evaluateResult, v.gotResult),

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/cespare/xxhash/v2"
 	"google.golang.org/protobuf/proto"
@@ -17,9 +16,8 @@ import (
 	entityv1 "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
-// node evaluates the turns of one node.
+// node evaluates the new turns of one node. A replay takes their outcomes from the journal.
 type node struct {
-	logic logic
 	// output, if set, takes what scripts print.
 	output   func(actor, text string)
 	chains   *chains
@@ -38,7 +36,7 @@ func (n *node) evaluateCall(r *grains.Reader, s *pb.Actor, e *pb.Call) (*pb.Outc
 	_, fromGrain := r.Sender()
 	o, err := n.run(r, s, invocation{method: e.Method, args: e.Args, chain: e.Chain, fromClient: !fromGrain})
 	switch {
-	case o.GetStatus() == pb.Status_STATUS_REJECTED && e.Request == 0 && (!fromGrain || n.logic == version1):
+	case o.GetStatus() == pb.Status_STATUS_REJECTED && e.Request == 0 && !fromGrain:
 		return nil, grains.Reject(o.Text)
 	case o.GetBug() && e.Request != 0:
 		o.LastId = script.NextID(s.LastId, r.Now()) // for its waiter
@@ -68,10 +66,7 @@ func (n *node) evaluateTimer(r *grains.Reader, s *pb.Actor, e *pb.Timer) (*pb.Ou
 	if !hasTimer(s, e) {
 		return &pb.Outcome{Status: pb.Status_STATUS_DROPPED}, nil
 	}
-	chain := &pb.Chain{}
-	if n.logic != version1 {
-		chain = &pb.Chain{Lineage: lineageOf(r.Key(), s, e), ClientAt: nameOf(r.Key()), Client: e.Client}
-	}
+	chain := &pb.Chain{Lineage: lineageOf(r.Key(), s, e), ClientAt: nameOf(r.Key()), Client: e.Client}
 	return n.run(r, s, invocation{method: e.Method, args: e.Args, chain: chain, timer: e})
 }
 
@@ -94,9 +89,7 @@ func (n *node) run(r *grains.Reader, s *pb.Actor, in invocation) (*pb.Outcome, e
 	t := &turn{node: n, reader: r, state: s, invocation: in,
 		scripts: cmp.Or(appState.Active.ScriptsFrom, appState.Active.Number)}
 	o := t.run(appState)
-	if n.logic == version1 {
-		o = limitToVersion1(o)
-	} else if in.timer != nil {
+	if in.timer != nil {
 		o = t.endTimer(o)
 	}
 	o.Version, o.Runaway, o.Chain = t.scripts, t.runaway != nil, t.nextChain(o)
@@ -104,18 +97,6 @@ func (n *node) run(r *grains.Reader, s *pb.Actor, in invocation) (*pb.Outcome, e
 		o.Chain.NewVersion = r.Now().UnixMicro()-appState.Changed < app.Fence.Microseconds()
 	}
 	return o, nil
-}
-
-// limitToVersion1 keeps out of the journal what a node of that version would misread.
-func limitToVersion1(o *pb.Outcome) *pb.Outcome {
-	if len(o.Canceled) > 0 ||
-		slices.ContainsFunc(o.Requests, func(q *pb.Request) bool { return hasTimeout(q) || q.Http != nil }) ||
-		slices.ContainsFunc(o.Timers, func(t *pb.Timer) bool { return t.Schedule != nil }) ||
-		slices.ContainsFunc(o.Answers, func(a *pb.Answer) bool { return a.Error != "" }) {
-		o = script.Failure("the script uses a feature that is available only once the upgrade has finished")
-	}
-	o.Bug = false
-	return o
 }
 
 // endTimer finds the next run of a schedule. It makes a rejection of any other timer a failure, because that timer
@@ -160,7 +141,7 @@ func (t *turn) client(o *pb.Outcome, newRound bool) (at string, id int64) {
 	self := nameOf(t.reader.Key())
 	at, id = t.chain.GetClientAt(), t.chain.GetClient()
 	switch {
-	case t.fromClient && o.Deferred != 0 && t.node.logic != version1:
+	case t.fromClient && o.Deferred != 0:
 		return self, o.Deferred
 	case at == self && FindWaiter(t.state, id) == nil, at != self && newRound: // it has its result, or this is another job
 		return "", 0

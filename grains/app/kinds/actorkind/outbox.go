@@ -35,7 +35,7 @@ var outboxes = grains.Kind[*pb.Outbox]{
 	ExpectedStateBytes: MaxStateBytes, FastReplay: true,
 	Handlers: grains.Handlers[*pb.Outbox]{grains.On(admit), grains.On(remind), grains.On(endAttempt), grains.On(start),
 		grains.On(canceled), grains.On(pause)},
-	// Version 1 takes a Cancel because the actor's shard may activate the release a moment before that of the outbox.
+	// Version 1 takes a Cancel because an actor's shard may have activated version 2 a moment before the outbox's.
 	Earlier: []grains.Logic[*pb.Outbox]{{Version: 1, Handlers: grains.Handlers[*pb.Outbox]{grains.On(enqueue),
 		grains.On(due), grains.On(attempted), grains.On(canceled)}}},
 }

@@ -62,10 +62,8 @@ func (t *turn) run(app *entityv1.App) (o *pb.Outcome) {
 		return script.Failure(t.runaway.Error())
 	}
 	call := &script.Turn{Host: t, Actor: name, Key: key, Now: t.reader.Now(), Method: t.method, IsThen: t.isThen,
-		Args: arguments, State: t.state.State, Defaults: declared.Defaults, LastID: t.state.LastId}
-	if t.node.logic != version1 {
-		call.Script = &t.state.Script
-	}
+		Args: arguments, State: t.state.State, Defaults: declared.Defaults, LastID: t.state.LastId,
+		Script: t.state.Script}
 	result := t.runWithinChain(program, call)
 	err = cmp.Or(checkLimits(t.state, result, t.reader.Now()), checkCanceled(t.state, result.Outcome))
 	if err != nil {

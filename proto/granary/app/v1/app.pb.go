@@ -2179,58 +2179,18 @@ type DeleteEntityResponse struct {
 	Existed bool `protobuf:"varint,1,opt,name=existed,proto3" json:"existed,omitempty"`
 	// Each ENTITY@GENERATION whose equal key was kept, because it stores an event that now has another key.
 	Spared []string `protobuf:"bytes,2,rep,name=spared,proto3" json:"spared,omitempty"`
-	// Not filled.
-	//
-	// Deprecated: Marked as deprecated in granary/app/v1/app.proto.
-	Remaining []*RemainingEvents `protobuf:"bytes,3,rep,name=remaining,proto3" json:"remaining,omitempty"`
-	// Not filled.
-	//
-	// Deprecated: Marked as deprecated in granary/app/v1/app.proto.
-	CopiedBy []string `protobuf:"bytes,4,rep,name=copied_by,json=copiedBy,proto3" json:"copied_by,omitempty"`
 	// The other entities that have lost keys which contain this one, such as an account with the key [customer, currency].
 	Dependents []string `protobuf:"bytes,5,rep,name=dependents,proto3" json:"dependents,omitempty"`
 	// The grains that with_owners has deleted, as KIND/KEY.
 	Owners []string `protobuf:"bytes,6,rep,name=owners,proto3" json:"owners,omitempty"`
-	// Always true.
-	//
-	// Deprecated: Marked as deprecated in granary/app/v1/app.proto.
-	Searched bool `protobuf:"varint,7,opt,name=searched,proto3" json:"searched,omitempty"`
-	// Not filled.
-	//
-	// Deprecated: Marked as deprecated in granary/app/v1/app.proto.
-	Truncated bool `protobuf:"varint,8,opt,name=truncated,proto3" json:"truncated,omitempty"`
 	// The number of events that keep an equal text in a member which is no key of the entity.
 	Mentions uint32 `protobuf:"varint,9,opt,name=mentions,proto3" json:"mentions,omitempty"`
-	// Not filled.
-	//
-	// Deprecated: Marked as deprecated in granary/app/v1/app.proto.
-	CountedBy []string `protobuf:"bytes,10,rep,name=counted_by,json=countedBy,proto3" json:"counted_by,omitempty"`
-	// Not filled.
-	//
-	// Deprecated: Marked as deprecated in granary/app/v1/app.proto.
-	Timers []string `protobuf:"bytes,11,rep,name=timers,proto3" json:"timers,omitempty"`
 	// The lists that keep the key.
 	Lists []string `protobuf:"bytes,12,rep,name=lists,proto3" json:"lists,omitempty"`
-	// Not filled.
-	//
-	// Deprecated: Marked as deprecated in granary/app/v1/app.proto.
-	Feeds []string `protobuf:"bytes,13,rep,name=feeds,proto3" json:"feeds,omitempty"`
 	// The number of events that were erased whole, by type.
 	Erased map[string]uint32 `protobuf:"bytes,14,rep,name=erased,proto3" json:"erased,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	// Not filled.
-	//
-	// Deprecated: Marked as deprecated in granary/app/v1/app.proto.
-	RemainingKeys []*RemainingKey `protobuf:"bytes,15,rep,name=remaining_keys,json=remainingKeys,proto3" json:"remaining_keys,omitempty"`
 	// Each ENTITY.FEATURE with first that becomes null and incomplete where it came from an erased event.
 	Incomplete []string `protobuf:"bytes,16,rep,name=incomplete,proto3" json:"incomplete,omitempty"`
-	// Not filled.
-	//
-	// Deprecated: Marked as deprecated in granary/app/v1/app.proto.
-	Actors []*RemainingActor `protobuf:"bytes,17,rep,name=actors,proto3" json:"actors,omitempty"`
-	// Not filled.
-	//
-	// Deprecated: Marked as deprecated in granary/app/v1/app.proto.
-	MoreActors bool `protobuf:"varint,18,opt,name=more_actors,json=moreActors,proto3" json:"more_actors,omitempty"`
 	// The number of other owners' events that have lost the key, by type.
 	Redacted map[string]uint32 `protobuf:"bytes,19,rep,name=redacted,proto3" json:"redacted,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	// The actors that were deleted, as ACTOR/KEY.
@@ -2287,22 +2247,6 @@ func (x *DeleteEntityResponse) GetSpared() []string {
 	return nil
 }
 
-// Deprecated: Marked as deprecated in granary/app/v1/app.proto.
-func (x *DeleteEntityResponse) GetRemaining() []*RemainingEvents {
-	if x != nil {
-		return x.Remaining
-	}
-	return nil
-}
-
-// Deprecated: Marked as deprecated in granary/app/v1/app.proto.
-func (x *DeleteEntityResponse) GetCopiedBy() []string {
-	if x != nil {
-		return x.CopiedBy
-	}
-	return nil
-}
-
 func (x *DeleteEntityResponse) GetDependents() []string {
 	if x != nil {
 		return x.Dependents
@@ -2317,22 +2261,6 @@ func (x *DeleteEntityResponse) GetOwners() []string {
 	return nil
 }
 
-// Deprecated: Marked as deprecated in granary/app/v1/app.proto.
-func (x *DeleteEntityResponse) GetSearched() bool {
-	if x != nil {
-		return x.Searched
-	}
-	return false
-}
-
-// Deprecated: Marked as deprecated in granary/app/v1/app.proto.
-func (x *DeleteEntityResponse) GetTruncated() bool {
-	if x != nil {
-		return x.Truncated
-	}
-	return false
-}
-
 func (x *DeleteEntityResponse) GetMentions() uint32 {
 	if x != nil {
 		return x.Mentions
@@ -2340,33 +2268,9 @@ func (x *DeleteEntityResponse) GetMentions() uint32 {
 	return 0
 }
 
-// Deprecated: Marked as deprecated in granary/app/v1/app.proto.
-func (x *DeleteEntityResponse) GetCountedBy() []string {
-	if x != nil {
-		return x.CountedBy
-	}
-	return nil
-}
-
-// Deprecated: Marked as deprecated in granary/app/v1/app.proto.
-func (x *DeleteEntityResponse) GetTimers() []string {
-	if x != nil {
-		return x.Timers
-	}
-	return nil
-}
-
 func (x *DeleteEntityResponse) GetLists() []string {
 	if x != nil {
 		return x.Lists
-	}
-	return nil
-}
-
-// Deprecated: Marked as deprecated in granary/app/v1/app.proto.
-func (x *DeleteEntityResponse) GetFeeds() []string {
-	if x != nil {
-		return x.Feeds
 	}
 	return nil
 }
@@ -2378,35 +2282,11 @@ func (x *DeleteEntityResponse) GetErased() map[string]uint32 {
 	return nil
 }
 
-// Deprecated: Marked as deprecated in granary/app/v1/app.proto.
-func (x *DeleteEntityResponse) GetRemainingKeys() []*RemainingKey {
-	if x != nil {
-		return x.RemainingKeys
-	}
-	return nil
-}
-
 func (x *DeleteEntityResponse) GetIncomplete() []string {
 	if x != nil {
 		return x.Incomplete
 	}
 	return nil
-}
-
-// Deprecated: Marked as deprecated in granary/app/v1/app.proto.
-func (x *DeleteEntityResponse) GetActors() []*RemainingActor {
-	if x != nil {
-		return x.Actors
-	}
-	return nil
-}
-
-// Deprecated: Marked as deprecated in granary/app/v1/app.proto.
-func (x *DeleteEntityResponse) GetMoreActors() bool {
-	if x != nil {
-		return x.MoreActors
-	}
-	return false
 }
 
 func (x *DeleteEntityResponse) GetRedacted() map[string]uint32 {
@@ -2656,125 +2536,6 @@ func (x *ErasureStatus) GetRestored() bool {
 	return false
 }
 
-// RemainingActor is not used.
-type RemainingActor struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// The type of actor.
-	Actor string `protobuf:"bytes,1,opt,name=actor,proto3" json:"actor,omitempty"`
-	// Its key.
-	Key           string `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *RemainingActor) Reset() {
-	*x = RemainingActor{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[32]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *RemainingActor) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*RemainingActor) ProtoMessage() {}
-
-func (x *RemainingActor) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[32]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use RemainingActor.ProtoReflect.Descriptor instead.
-func (*RemainingActor) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{32}
-}
-
-func (x *RemainingActor) GetActor() string {
-	if x != nil {
-		return x.Actor
-	}
-	return ""
-}
-
-func (x *RemainingActor) GetKey() string {
-	if x != nil {
-		return x.Key
-	}
-	return ""
-}
-
-// RemainingKey is not used.
-type RemainingKey struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// The entity's name.
-	Entity string `protobuf:"bytes,1,opt,name=entity,proto3" json:"entity,omitempty"`
-	// As clients write it.
-	Key string `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
-	// It contains the deleted key. Otherwise its history shows no unrelated owner.
-	Dependent     bool `protobuf:"varint,3,opt,name=dependent,proto3" json:"dependent,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *RemainingKey) Reset() {
-	*x = RemainingKey{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[33]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *RemainingKey) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*RemainingKey) ProtoMessage() {}
-
-func (x *RemainingKey) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[33]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use RemainingKey.ProtoReflect.Descriptor instead.
-func (*RemainingKey) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{33}
-}
-
-func (x *RemainingKey) GetEntity() string {
-	if x != nil {
-		return x.Entity
-	}
-	return ""
-}
-
-func (x *RemainingKey) GetKey() string {
-	if x != nil {
-		return x.Key
-	}
-	return ""
-}
-
-func (x *RemainingKey) GetDependent() bool {
-	if x != nil {
-		return x.Dependent
-	}
-	return false
-}
-
 // PreviewDeletionRequest is the request of PreviewDeletion.
 type PreviewDeletionRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2792,7 +2553,7 @@ type PreviewDeletionRequest struct {
 
 func (x *PreviewDeletionRequest) Reset() {
 	*x = PreviewDeletionRequest{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[34]
+	mi := &file_granary_app_v1_app_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2804,7 +2565,7 @@ func (x *PreviewDeletionRequest) String() string {
 func (*PreviewDeletionRequest) ProtoMessage() {}
 
 func (x *PreviewDeletionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[34]
+	mi := &file_granary_app_v1_app_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2817,7 +2578,7 @@ func (x *PreviewDeletionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewDeletionRequest.ProtoReflect.Descriptor instead.
 func (*PreviewDeletionRequest) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{34}
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *PreviewDeletionRequest) GetApp() string {
@@ -2859,7 +2620,7 @@ type PreviewDeletionResponse struct {
 
 func (x *PreviewDeletionResponse) Reset() {
 	*x = PreviewDeletionResponse{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[35]
+	mi := &file_granary_app_v1_app_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2871,7 +2632,7 @@ func (x *PreviewDeletionResponse) String() string {
 func (*PreviewDeletionResponse) ProtoMessage() {}
 
 func (x *PreviewDeletionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[35]
+	mi := &file_granary_app_v1_app_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2884,7 +2645,7 @@ func (x *PreviewDeletionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewDeletionResponse.ProtoReflect.Descriptor instead.
 func (*PreviewDeletionResponse) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{35}
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *PreviewDeletionResponse) GetDeletion() *DeleteEntityResponse {
@@ -2892,142 +2653,6 @@ func (x *PreviewDeletionResponse) GetDeletion() *DeleteEntityResponse {
 		return x.Deletion
 	}
 	return nil
-}
-
-// RemainingEvents is not used.
-type RemainingEvents struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// The grain that stores them, as KIND/KEY.
-	Grain string `protobuf:"bytes,1,opt,name=grain,proto3" json:"grain,omitempty"`
-	// Their type.
-	Event string `protobuf:"bytes,2,opt,name=event,proto3" json:"event,omitempty"`
-	// Their number.
-	Count uint32 `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
-	// The grain stores nobody else's events, so with_owners deletes it.
-	Exclusive bool `protobuf:"varint,4,opt,name=exclusive,proto3" json:"exclusive,omitempty"`
-	// If set, remove them by DeleteEntity with this entity and key, and otherwise by DeleteGrain.
-	Entity string `protobuf:"bytes,5,opt,name=entity,proto3" json:"entity,omitempty"`
-	// The grain's key in that entity.
-	Key string `protobuf:"bytes,6,opt,name=key,proto3" json:"key,omitempty"`
-	// The number of the grain's other events by type, which its deletion would erase too.
-	Others map[string]uint32 `protobuf:"bytes,7,rep,name=others,proto3" json:"others,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	// The grain's history is too long, so others and ids cover only its start.
-	Partial bool `protobuf:"varint,8,opt,name=partial,proto3" json:"partial,omitempty"`
-	// The grain is an item of a ranking, so its deletion removes it from the catalogue.
-	Item bool `protobuf:"varint,9,opt,name=item,proto3" json:"item,omitempty"`
-	// The ids of up to 100 of these events that RetractEvents can still retract.
-	Ids []string `protobuf:"bytes,10,rep,name=ids,proto3" json:"ids,omitempty"`
-	// The owner for RetractEvents. Set with ids.
-	Owner         string `protobuf:"bytes,11,opt,name=owner,proto3" json:"owner,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *RemainingEvents) Reset() {
-	*x = RemainingEvents{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[36]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *RemainingEvents) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*RemainingEvents) ProtoMessage() {}
-
-func (x *RemainingEvents) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[36]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use RemainingEvents.ProtoReflect.Descriptor instead.
-func (*RemainingEvents) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{36}
-}
-
-func (x *RemainingEvents) GetGrain() string {
-	if x != nil {
-		return x.Grain
-	}
-	return ""
-}
-
-func (x *RemainingEvents) GetEvent() string {
-	if x != nil {
-		return x.Event
-	}
-	return ""
-}
-
-func (x *RemainingEvents) GetCount() uint32 {
-	if x != nil {
-		return x.Count
-	}
-	return 0
-}
-
-func (x *RemainingEvents) GetExclusive() bool {
-	if x != nil {
-		return x.Exclusive
-	}
-	return false
-}
-
-func (x *RemainingEvents) GetEntity() string {
-	if x != nil {
-		return x.Entity
-	}
-	return ""
-}
-
-func (x *RemainingEvents) GetKey() string {
-	if x != nil {
-		return x.Key
-	}
-	return ""
-}
-
-func (x *RemainingEvents) GetOthers() map[string]uint32 {
-	if x != nil {
-		return x.Others
-	}
-	return nil
-}
-
-func (x *RemainingEvents) GetPartial() bool {
-	if x != nil {
-		return x.Partial
-	}
-	return false
-}
-
-func (x *RemainingEvents) GetItem() bool {
-	if x != nil {
-		return x.Item
-	}
-	return false
-}
-
-func (x *RemainingEvents) GetIds() []string {
-	if x != nil {
-		return x.Ids
-	}
-	return nil
-}
-
-func (x *RemainingEvents) GetOwner() string {
-	if x != nil {
-		return x.Owner
-	}
-	return ""
 }
 
 var File_granary_app_v1_app_proto protoreflect.FileDescriptor
@@ -3208,33 +2833,20 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\x06entity\x18\x02 \x01(\tR\x06entity\x12\x10\n" +
 	"\x03key\x18\x03 \x01(\tR\x03key\x12\x1f\n" +
 	"\vwith_owners\x18\x04 \x01(\bR\n" +
-	"withOwners\"\xec\a\n" +
+	"withOwners\"\xea\x05\n" +
 	"\x14DeleteEntityResponse\x12\x18\n" +
 	"\aexisted\x18\x01 \x01(\bR\aexisted\x12\x16\n" +
-	"\x06spared\x18\x02 \x03(\tR\x06spared\x12A\n" +
-	"\tremaining\x18\x03 \x03(\v2\x1f.granary.app.v1.RemainingEventsB\x02\x18\x01R\tremaining\x12\x1f\n" +
-	"\tcopied_by\x18\x04 \x03(\tB\x02\x18\x01R\bcopiedBy\x12\x1e\n" +
+	"\x06spared\x18\x02 \x03(\tR\x06spared\x12\x1e\n" +
 	"\n" +
 	"dependents\x18\x05 \x03(\tR\n" +
 	"dependents\x12\x16\n" +
-	"\x06owners\x18\x06 \x03(\tR\x06owners\x12\x1e\n" +
-	"\bsearched\x18\a \x01(\bB\x02\x18\x01R\bsearched\x12 \n" +
-	"\ttruncated\x18\b \x01(\bB\x02\x18\x01R\ttruncated\x12\x1a\n" +
-	"\bmentions\x18\t \x01(\rR\bmentions\x12!\n" +
-	"\n" +
-	"counted_by\x18\n" +
-	" \x03(\tB\x02\x18\x01R\tcountedBy\x12\x1a\n" +
-	"\x06timers\x18\v \x03(\tB\x02\x18\x01R\x06timers\x12\x14\n" +
-	"\x05lists\x18\f \x03(\tR\x05lists\x12\x18\n" +
-	"\x05feeds\x18\r \x03(\tB\x02\x18\x01R\x05feeds\x12H\n" +
-	"\x06erased\x18\x0e \x03(\v20.granary.app.v1.DeleteEntityResponse.ErasedEntryR\x06erased\x12G\n" +
-	"\x0eremaining_keys\x18\x0f \x03(\v2\x1c.granary.app.v1.RemainingKeyB\x02\x18\x01R\rremainingKeys\x12\x1e\n" +
+	"\x06owners\x18\x06 \x03(\tR\x06owners\x12\x1a\n" +
+	"\bmentions\x18\t \x01(\rR\bmentions\x12\x14\n" +
+	"\x05lists\x18\f \x03(\tR\x05lists\x12H\n" +
+	"\x06erased\x18\x0e \x03(\v20.granary.app.v1.DeleteEntityResponse.ErasedEntryR\x06erased\x12\x1e\n" +
 	"\n" +
 	"incomplete\x18\x10 \x03(\tR\n" +
-	"incomplete\x12:\n" +
-	"\x06actors\x18\x11 \x03(\v2\x1e.granary.app.v1.RemainingActorB\x02\x18\x01R\x06actors\x12#\n" +
-	"\vmore_actors\x18\x12 \x01(\bB\x02\x18\x01R\n" +
-	"moreActors\x12N\n" +
+	"incomplete\x12N\n" +
 	"\bredacted\x18\x13 \x03(\v22.granary.app.v1.DeleteEntityResponse.RedactedEntryR\bredacted\x12%\n" +
 	"\x0edeleted_actors\x18\x14 \x03(\tR\rdeletedActors\x12\x18\n" +
 	"\arecords\x18\x15 \x01(\x04R\arecords\x12\x1c\n" +
@@ -3244,7 +2856,9 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\x1a;\n" +
 	"\rRedactedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\"'\n" +
+	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01J\x04\b\x03\x10\x04J\x04\b\x04\x10\x05J\x04\b\a\x10\bJ\x04\b\b\x10\tJ\x04\b\n" +
+	"\x10\vJ\x04\b\v\x10\fJ\x04\b\r\x10\x0eJ\x04\b\x0f\x10\x10J\x04\b\x11\x10\x12J\x04\b\x12\x10\x13R\tremainingR\tcopied_byR\bsearchedR\ttruncatedR\n" +
+	"counted_byR\x06timersR\x05feedsR\x0eremaining_keysR\x06actorsR\vmore_actors\"'\n" +
 	"\x13ListErasuresRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\"Q\n" +
 	"\x14ListErasuresResponse\x129\n" +
@@ -3261,14 +2875,7 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\breported\x18\b \x01(\x03R\breported\x12\x18\n" +
 	"\afailure\x18\t \x01(\tR\afailure\x12\x1a\n" +
 	"\brestored\x18\n" +
-	" \x01(\bR\brestored\"8\n" +
-	"\x0eRemainingActor\x12\x14\n" +
-	"\x05actor\x18\x01 \x01(\tR\x05actor\x12\x10\n" +
-	"\x03key\x18\x02 \x01(\tR\x03key\"V\n" +
-	"\fRemainingKey\x12\x16\n" +
-	"\x06entity\x18\x01 \x01(\tR\x06entity\x12\x10\n" +
-	"\x03key\x18\x02 \x01(\tR\x03key\x12\x1c\n" +
-	"\tdependent\x18\x03 \x01(\bR\tdependent\"u\n" +
+	" \x01(\bR\brestored\"u\n" +
 	"\x16PreviewDeletionRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x16\n" +
 	"\x06entity\x18\x02 \x01(\tR\x06entity\x12\x10\n" +
@@ -3276,23 +2883,7 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\vwith_owners\x18\x04 \x01(\bR\n" +
 	"withOwners\"[\n" +
 	"\x17PreviewDeletionResponse\x12@\n" +
-	"\bdeletion\x18\x01 \x01(\v2$.granary.app.v1.DeleteEntityResponseR\bdeletion\"\xf1\x02\n" +
-	"\x0fRemainingEvents\x12\x14\n" +
-	"\x05grain\x18\x01 \x01(\tR\x05grain\x12\x14\n" +
-	"\x05event\x18\x02 \x01(\tR\x05event\x12\x14\n" +
-	"\x05count\x18\x03 \x01(\rR\x05count\x12\x1c\n" +
-	"\texclusive\x18\x04 \x01(\bR\texclusive\x12\x16\n" +
-	"\x06entity\x18\x05 \x01(\tR\x06entity\x12\x10\n" +
-	"\x03key\x18\x06 \x01(\tR\x03key\x12C\n" +
-	"\x06others\x18\a \x03(\v2+.granary.app.v1.RemainingEvents.OthersEntryR\x06others\x12\x18\n" +
-	"\apartial\x18\b \x01(\bR\apartial\x12\x12\n" +
-	"\x04item\x18\t \x01(\bR\x04item\x12\x10\n" +
-	"\x03ids\x18\n" +
-	" \x03(\tR\x03ids\x12\x14\n" +
-	"\x05owner\x18\v \x01(\tR\x05owner\x1a9\n" +
-	"\vOthersEntry\x12\x10\n" +
-	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x012\xff\x0e\n" +
+	"\bdeletion\x18\x01 \x01(\v2$.granary.app.v1.DeleteEntityResponseR\bdeletion2\xff\x0e\n" +
 	"\n" +
 	"AppService\x12M\n" +
 	"\bApplyApp\x12\x1f.granary.app.v1.ApplyAppRequest\x1a .granary.app.v1.ApplyAppResponse\x12M\n" +
@@ -3332,7 +2923,7 @@ func file_granary_app_v1_app_proto_rawDescGZIP() []byte {
 	return file_granary_app_v1_app_proto_rawDescData
 }
 
-var file_granary_app_v1_app_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
+var file_granary_app_v1_app_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
 var file_granary_app_v1_app_proto_goTypes = []any{
 	(*AppVersion)(nil),              // 0: granary.app.v1.AppVersion
 	(*App)(nil),                     // 1: granary.app.v1.App
@@ -3366,131 +2957,123 @@ var file_granary_app_v1_app_proto_goTypes = []any{
 	(*ListErasuresRequest)(nil),     // 29: granary.app.v1.ListErasuresRequest
 	(*ListErasuresResponse)(nil),    // 30: granary.app.v1.ListErasuresResponse
 	(*ErasureStatus)(nil),           // 31: granary.app.v1.ErasureStatus
-	(*RemainingActor)(nil),          // 32: granary.app.v1.RemainingActor
-	(*RemainingKey)(nil),            // 33: granary.app.v1.RemainingKey
-	(*PreviewDeletionRequest)(nil),  // 34: granary.app.v1.PreviewDeletionRequest
-	(*PreviewDeletionResponse)(nil), // 35: granary.app.v1.PreviewDeletionResponse
-	(*RemainingEvents)(nil),         // 36: granary.app.v1.RemainingEvents
-	nil,                             // 37: granary.app.v1.ApplyAppRequest.ScriptsEntry
-	nil,                             // 38: granary.app.v1.DeleteEntityResponse.ErasedEntry
-	nil,                             // 39: granary.app.v1.DeleteEntityResponse.RedactedEntry
-	nil,                             // 40: granary.app.v1.RemainingEvents.OthersEntry
-	(*timestamppb.Timestamp)(nil),   // 41: google.protobuf.Timestamp
-	(*Spec)(nil),                    // 42: granary.app.v1.Spec
-	(*ActorStatus)(nil),             // 43: granary.app.v1.ActorStatus
-	(*RequestStatus)(nil),           // 44: granary.app.v1.RequestStatus
-	(*structpb.Struct)(nil),         // 45: google.protobuf.Struct
-	(*Decision)(nil),                // 46: granary.app.v1.Decision
-	(*FeatureRow)(nil),              // 47: granary.app.v1.FeatureRow
-	(*Ranking)(nil),                 // 48: granary.app.v1.Ranking
-	(*MissingItem)(nil),             // 49: granary.app.v1.MissingItem
-	(*GetAppStatsRequest)(nil),      // 50: granary.app.v1.GetAppStatsRequest
-	(*AcceptTrainingRequest)(nil),   // 51: granary.app.v1.AcceptTrainingRequest
-	(*ExplainDecisionRequest)(nil),  // 52: granary.app.v1.ExplainDecisionRequest
-	(*ChangeListsRequest)(nil),      // 53: granary.app.v1.ChangeListsRequest
-	(*GetListsRequest)(nil),         // 54: granary.app.v1.GetListsRequest
-	(*EditListRequest)(nil),         // 55: granary.app.v1.EditListRequest
-	(*ReplaceListRequest)(nil),      // 56: granary.app.v1.ReplaceListRequest
-	(*GetListRowsRequest)(nil),      // 57: granary.app.v1.GetListRowsRequest
-	(*RankRequest)(nil),             // 58: granary.app.v1.RankRequest
-	(*GetAppStatsResponse)(nil),     // 59: granary.app.v1.GetAppStatsResponse
-	(*AcceptTrainingResponse)(nil),  // 60: granary.app.v1.AcceptTrainingResponse
-	(*ExplainDecisionResponse)(nil), // 61: granary.app.v1.ExplainDecisionResponse
-	(*ChangeListsResponse)(nil),     // 62: granary.app.v1.ChangeListsResponse
-	(*GetListsResponse)(nil),        // 63: granary.app.v1.GetListsResponse
-	(*EditListResponse)(nil),        // 64: granary.app.v1.EditListResponse
-	(*ReplaceListResponse)(nil),     // 65: granary.app.v1.ReplaceListResponse
-	(*GetListRowsResponse)(nil),     // 66: granary.app.v1.GetListRowsResponse
-	(*RankResponse)(nil),            // 67: granary.app.v1.RankResponse
+	(*PreviewDeletionRequest)(nil),  // 32: granary.app.v1.PreviewDeletionRequest
+	(*PreviewDeletionResponse)(nil), // 33: granary.app.v1.PreviewDeletionResponse
+	nil,                             // 34: granary.app.v1.ApplyAppRequest.ScriptsEntry
+	nil,                             // 35: granary.app.v1.DeleteEntityResponse.ErasedEntry
+	nil,                             // 36: granary.app.v1.DeleteEntityResponse.RedactedEntry
+	(*timestamppb.Timestamp)(nil),   // 37: google.protobuf.Timestamp
+	(*Spec)(nil),                    // 38: granary.app.v1.Spec
+	(*ActorStatus)(nil),             // 39: granary.app.v1.ActorStatus
+	(*RequestStatus)(nil),           // 40: granary.app.v1.RequestStatus
+	(*structpb.Struct)(nil),         // 41: google.protobuf.Struct
+	(*Decision)(nil),                // 42: granary.app.v1.Decision
+	(*FeatureRow)(nil),              // 43: granary.app.v1.FeatureRow
+	(*Ranking)(nil),                 // 44: granary.app.v1.Ranking
+	(*MissingItem)(nil),             // 45: granary.app.v1.MissingItem
+	(*GetAppStatsRequest)(nil),      // 46: granary.app.v1.GetAppStatsRequest
+	(*AcceptTrainingRequest)(nil),   // 47: granary.app.v1.AcceptTrainingRequest
+	(*ExplainDecisionRequest)(nil),  // 48: granary.app.v1.ExplainDecisionRequest
+	(*ChangeListsRequest)(nil),      // 49: granary.app.v1.ChangeListsRequest
+	(*GetListsRequest)(nil),         // 50: granary.app.v1.GetListsRequest
+	(*EditListRequest)(nil),         // 51: granary.app.v1.EditListRequest
+	(*ReplaceListRequest)(nil),      // 52: granary.app.v1.ReplaceListRequest
+	(*GetListRowsRequest)(nil),      // 53: granary.app.v1.GetListRowsRequest
+	(*RankRequest)(nil),             // 54: granary.app.v1.RankRequest
+	(*GetAppStatsResponse)(nil),     // 55: granary.app.v1.GetAppStatsResponse
+	(*AcceptTrainingResponse)(nil),  // 56: granary.app.v1.AcceptTrainingResponse
+	(*ExplainDecisionResponse)(nil), // 57: granary.app.v1.ExplainDecisionResponse
+	(*ChangeListsResponse)(nil),     // 58: granary.app.v1.ChangeListsResponse
+	(*GetListsResponse)(nil),        // 59: granary.app.v1.GetListsResponse
+	(*EditListResponse)(nil),        // 60: granary.app.v1.EditListResponse
+	(*ReplaceListResponse)(nil),     // 61: granary.app.v1.ReplaceListResponse
+	(*GetListRowsResponse)(nil),     // 62: granary.app.v1.GetListRowsResponse
+	(*RankResponse)(nil),            // 63: granary.app.v1.RankResponse
 }
 var file_granary_app_v1_app_proto_depIdxs = []int32{
-	41, // 0: granary.app.v1.AppVersion.apply_time:type_name -> google.protobuf.Timestamp
-	42, // 1: granary.app.v1.AppVersion.spec:type_name -> granary.app.v1.Spec
+	37, // 0: granary.app.v1.AppVersion.apply_time:type_name -> google.protobuf.Timestamp
+	38, // 1: granary.app.v1.AppVersion.spec:type_name -> granary.app.v1.Spec
 	0,  // 2: granary.app.v1.App.active:type_name -> granary.app.v1.AppVersion
 	0,  // 3: granary.app.v1.App.pending:type_name -> granary.app.v1.AppVersion
 	3,  // 4: granary.app.v1.App.backfill:type_name -> granary.app.v1.Backfill
 	0,  // 5: granary.app.v1.App.history:type_name -> granary.app.v1.AppVersion
 	2,  // 6: granary.app.v1.App.owners:type_name -> granary.app.v1.Ownership
-	41, // 7: granary.app.v1.App.create_time:type_name -> google.protobuf.Timestamp
-	43, // 8: granary.app.v1.App.actors:type_name -> granary.app.v1.ActorStatus
-	44, // 9: granary.app.v1.App.requests:type_name -> granary.app.v1.RequestStatus
-	41, // 10: granary.app.v1.Backfill.start_time:type_name -> google.protobuf.Timestamp
+	37, // 7: granary.app.v1.App.create_time:type_name -> google.protobuf.Timestamp
+	39, // 8: granary.app.v1.App.actors:type_name -> granary.app.v1.ActorStatus
+	40, // 9: granary.app.v1.App.requests:type_name -> granary.app.v1.RequestStatus
+	37, // 10: granary.app.v1.Backfill.start_time:type_name -> google.protobuf.Timestamp
 	6,  // 11: granary.app.v1.ApplyAppRequest.files:type_name -> granary.app.v1.ModelFile
-	37, // 12: granary.app.v1.ApplyAppRequest.scripts:type_name -> granary.app.v1.ApplyAppRequest.ScriptsEntry
+	34, // 12: granary.app.v1.ApplyAppRequest.scripts:type_name -> granary.app.v1.ApplyAppRequest.ScriptsEntry
 	4,  // 13: granary.app.v1.ApplyAppResponse.changes:type_name -> granary.app.v1.Change
 	1,  // 14: granary.app.v1.ListAppsResponse.apps:type_name -> granary.app.v1.App
 	1,  // 15: granary.app.v1.GetAppResponse.app:type_name -> granary.app.v1.App
 	0,  // 16: granary.app.v1.GetAppVersionResponse.version:type_name -> granary.app.v1.AppVersion
 	19, // 17: granary.app.v1.SendEventsRequest.false_labels:type_name -> granary.app.v1.FalseLabel
-	45, // 18: granary.app.v1.SendEventsRequest.objects:type_name -> google.protobuf.Struct
-	41, // 19: granary.app.v1.FalseLabel.time:type_name -> google.protobuf.Timestamp
-	46, // 20: granary.app.v1.SendEventsResponse.decisions:type_name -> granary.app.v1.Decision
+	41, // 18: granary.app.v1.SendEventsRequest.objects:type_name -> google.protobuf.Struct
+	37, // 19: granary.app.v1.FalseLabel.time:type_name -> google.protobuf.Timestamp
+	42, // 20: granary.app.v1.SendEventsResponse.decisions:type_name -> granary.app.v1.Decision
 	18, // 21: granary.app.v1.StreamEventsRequest.batch:type_name -> granary.app.v1.SendEventsRequest
 	20, // 22: granary.app.v1.StreamEventsResponse.result:type_name -> granary.app.v1.SendEventsResponse
-	41, // 23: granary.app.v1.GetFeaturesRequest.at:type_name -> google.protobuf.Timestamp
-	47, // 24: granary.app.v1.GetFeaturesResponse.rows:type_name -> granary.app.v1.FeatureRow
-	45, // 25: granary.app.v1.PreviewEventRequest.object:type_name -> google.protobuf.Struct
-	47, // 26: granary.app.v1.PreviewEventResponse.row:type_name -> granary.app.v1.FeatureRow
-	46, // 27: granary.app.v1.PreviewEventResponse.decision:type_name -> granary.app.v1.Decision
-	48, // 28: granary.app.v1.PreviewEventResponse.ranking:type_name -> granary.app.v1.Ranking
-	49, // 29: granary.app.v1.PreviewEventResponse.missing:type_name -> granary.app.v1.MissingItem
-	36, // 30: granary.app.v1.DeleteEntityResponse.remaining:type_name -> granary.app.v1.RemainingEvents
-	38, // 31: granary.app.v1.DeleteEntityResponse.erased:type_name -> granary.app.v1.DeleteEntityResponse.ErasedEntry
-	33, // 32: granary.app.v1.DeleteEntityResponse.remaining_keys:type_name -> granary.app.v1.RemainingKey
-	32, // 33: granary.app.v1.DeleteEntityResponse.actors:type_name -> granary.app.v1.RemainingActor
-	39, // 34: granary.app.v1.DeleteEntityResponse.redacted:type_name -> granary.app.v1.DeleteEntityResponse.RedactedEntry
-	31, // 35: granary.app.v1.ListErasuresResponse.erasures:type_name -> granary.app.v1.ErasureStatus
-	28, // 36: granary.app.v1.PreviewDeletionResponse.deletion:type_name -> granary.app.v1.DeleteEntityResponse
-	40, // 37: granary.app.v1.RemainingEvents.others:type_name -> granary.app.v1.RemainingEvents.OthersEntry
-	5,  // 38: granary.app.v1.AppService.ApplyApp:input_type -> granary.app.v1.ApplyAppRequest
-	8,  // 39: granary.app.v1.AppService.ListApps:input_type -> granary.app.v1.ListAppsRequest
-	10, // 40: granary.app.v1.AppService.GetApp:input_type -> granary.app.v1.GetAppRequest
-	12, // 41: granary.app.v1.AppService.GetAppVersion:input_type -> granary.app.v1.GetAppVersionRequest
-	50, // 42: granary.app.v1.AppService.GetAppStats:input_type -> granary.app.v1.GetAppStatsRequest
-	51, // 43: granary.app.v1.AppService.AcceptTraining:input_type -> granary.app.v1.AcceptTrainingRequest
-	14, // 44: granary.app.v1.AppService.RebuildApp:input_type -> granary.app.v1.RebuildAppRequest
-	16, // 45: granary.app.v1.AppService.DeleteApp:input_type -> granary.app.v1.DeleteAppRequest
-	18, // 46: granary.app.v1.AppService.SendEvents:input_type -> granary.app.v1.SendEventsRequest
-	21, // 47: granary.app.v1.AppService.StreamEvents:input_type -> granary.app.v1.StreamEventsRequest
-	23, // 48: granary.app.v1.AppService.GetFeatures:input_type -> granary.app.v1.GetFeaturesRequest
-	25, // 49: granary.app.v1.AppService.PreviewEvent:input_type -> granary.app.v1.PreviewEventRequest
-	27, // 50: granary.app.v1.AppService.DeleteEntity:input_type -> granary.app.v1.DeleteEntityRequest
-	34, // 51: granary.app.v1.AppService.PreviewDeletion:input_type -> granary.app.v1.PreviewDeletionRequest
-	29, // 52: granary.app.v1.AppService.ListErasures:input_type -> granary.app.v1.ListErasuresRequest
-	52, // 53: granary.app.v1.AppService.ExplainDecision:input_type -> granary.app.v1.ExplainDecisionRequest
-	53, // 54: granary.app.v1.AppService.ChangeLists:input_type -> granary.app.v1.ChangeListsRequest
-	54, // 55: granary.app.v1.AppService.GetLists:input_type -> granary.app.v1.GetListsRequest
-	55, // 56: granary.app.v1.AppService.EditList:input_type -> granary.app.v1.EditListRequest
-	56, // 57: granary.app.v1.AppService.ReplaceList:input_type -> granary.app.v1.ReplaceListRequest
-	57, // 58: granary.app.v1.AppService.GetListRows:input_type -> granary.app.v1.GetListRowsRequest
-	58, // 59: granary.app.v1.AppService.Rank:input_type -> granary.app.v1.RankRequest
-	7,  // 60: granary.app.v1.AppService.ApplyApp:output_type -> granary.app.v1.ApplyAppResponse
-	9,  // 61: granary.app.v1.AppService.ListApps:output_type -> granary.app.v1.ListAppsResponse
-	11, // 62: granary.app.v1.AppService.GetApp:output_type -> granary.app.v1.GetAppResponse
-	13, // 63: granary.app.v1.AppService.GetAppVersion:output_type -> granary.app.v1.GetAppVersionResponse
-	59, // 64: granary.app.v1.AppService.GetAppStats:output_type -> granary.app.v1.GetAppStatsResponse
-	60, // 65: granary.app.v1.AppService.AcceptTraining:output_type -> granary.app.v1.AcceptTrainingResponse
-	15, // 66: granary.app.v1.AppService.RebuildApp:output_type -> granary.app.v1.RebuildAppResponse
-	17, // 67: granary.app.v1.AppService.DeleteApp:output_type -> granary.app.v1.DeleteAppResponse
-	20, // 68: granary.app.v1.AppService.SendEvents:output_type -> granary.app.v1.SendEventsResponse
-	22, // 69: granary.app.v1.AppService.StreamEvents:output_type -> granary.app.v1.StreamEventsResponse
-	24, // 70: granary.app.v1.AppService.GetFeatures:output_type -> granary.app.v1.GetFeaturesResponse
-	26, // 71: granary.app.v1.AppService.PreviewEvent:output_type -> granary.app.v1.PreviewEventResponse
-	28, // 72: granary.app.v1.AppService.DeleteEntity:output_type -> granary.app.v1.DeleteEntityResponse
-	35, // 73: granary.app.v1.AppService.PreviewDeletion:output_type -> granary.app.v1.PreviewDeletionResponse
-	30, // 74: granary.app.v1.AppService.ListErasures:output_type -> granary.app.v1.ListErasuresResponse
-	61, // 75: granary.app.v1.AppService.ExplainDecision:output_type -> granary.app.v1.ExplainDecisionResponse
-	62, // 76: granary.app.v1.AppService.ChangeLists:output_type -> granary.app.v1.ChangeListsResponse
-	63, // 77: granary.app.v1.AppService.GetLists:output_type -> granary.app.v1.GetListsResponse
-	64, // 78: granary.app.v1.AppService.EditList:output_type -> granary.app.v1.EditListResponse
-	65, // 79: granary.app.v1.AppService.ReplaceList:output_type -> granary.app.v1.ReplaceListResponse
-	66, // 80: granary.app.v1.AppService.GetListRows:output_type -> granary.app.v1.GetListRowsResponse
-	67, // 81: granary.app.v1.AppService.Rank:output_type -> granary.app.v1.RankResponse
-	60, // [60:82] is the sub-list for method output_type
-	38, // [38:60] is the sub-list for method input_type
-	38, // [38:38] is the sub-list for extension type_name
-	38, // [38:38] is the sub-list for extension extendee
-	0,  // [0:38] is the sub-list for field type_name
+	37, // 23: granary.app.v1.GetFeaturesRequest.at:type_name -> google.protobuf.Timestamp
+	43, // 24: granary.app.v1.GetFeaturesResponse.rows:type_name -> granary.app.v1.FeatureRow
+	41, // 25: granary.app.v1.PreviewEventRequest.object:type_name -> google.protobuf.Struct
+	43, // 26: granary.app.v1.PreviewEventResponse.row:type_name -> granary.app.v1.FeatureRow
+	42, // 27: granary.app.v1.PreviewEventResponse.decision:type_name -> granary.app.v1.Decision
+	44, // 28: granary.app.v1.PreviewEventResponse.ranking:type_name -> granary.app.v1.Ranking
+	45, // 29: granary.app.v1.PreviewEventResponse.missing:type_name -> granary.app.v1.MissingItem
+	35, // 30: granary.app.v1.DeleteEntityResponse.erased:type_name -> granary.app.v1.DeleteEntityResponse.ErasedEntry
+	36, // 31: granary.app.v1.DeleteEntityResponse.redacted:type_name -> granary.app.v1.DeleteEntityResponse.RedactedEntry
+	31, // 32: granary.app.v1.ListErasuresResponse.erasures:type_name -> granary.app.v1.ErasureStatus
+	28, // 33: granary.app.v1.PreviewDeletionResponse.deletion:type_name -> granary.app.v1.DeleteEntityResponse
+	5,  // 34: granary.app.v1.AppService.ApplyApp:input_type -> granary.app.v1.ApplyAppRequest
+	8,  // 35: granary.app.v1.AppService.ListApps:input_type -> granary.app.v1.ListAppsRequest
+	10, // 36: granary.app.v1.AppService.GetApp:input_type -> granary.app.v1.GetAppRequest
+	12, // 37: granary.app.v1.AppService.GetAppVersion:input_type -> granary.app.v1.GetAppVersionRequest
+	46, // 38: granary.app.v1.AppService.GetAppStats:input_type -> granary.app.v1.GetAppStatsRequest
+	47, // 39: granary.app.v1.AppService.AcceptTraining:input_type -> granary.app.v1.AcceptTrainingRequest
+	14, // 40: granary.app.v1.AppService.RebuildApp:input_type -> granary.app.v1.RebuildAppRequest
+	16, // 41: granary.app.v1.AppService.DeleteApp:input_type -> granary.app.v1.DeleteAppRequest
+	18, // 42: granary.app.v1.AppService.SendEvents:input_type -> granary.app.v1.SendEventsRequest
+	21, // 43: granary.app.v1.AppService.StreamEvents:input_type -> granary.app.v1.StreamEventsRequest
+	23, // 44: granary.app.v1.AppService.GetFeatures:input_type -> granary.app.v1.GetFeaturesRequest
+	25, // 45: granary.app.v1.AppService.PreviewEvent:input_type -> granary.app.v1.PreviewEventRequest
+	27, // 46: granary.app.v1.AppService.DeleteEntity:input_type -> granary.app.v1.DeleteEntityRequest
+	32, // 47: granary.app.v1.AppService.PreviewDeletion:input_type -> granary.app.v1.PreviewDeletionRequest
+	29, // 48: granary.app.v1.AppService.ListErasures:input_type -> granary.app.v1.ListErasuresRequest
+	48, // 49: granary.app.v1.AppService.ExplainDecision:input_type -> granary.app.v1.ExplainDecisionRequest
+	49, // 50: granary.app.v1.AppService.ChangeLists:input_type -> granary.app.v1.ChangeListsRequest
+	50, // 51: granary.app.v1.AppService.GetLists:input_type -> granary.app.v1.GetListsRequest
+	51, // 52: granary.app.v1.AppService.EditList:input_type -> granary.app.v1.EditListRequest
+	52, // 53: granary.app.v1.AppService.ReplaceList:input_type -> granary.app.v1.ReplaceListRequest
+	53, // 54: granary.app.v1.AppService.GetListRows:input_type -> granary.app.v1.GetListRowsRequest
+	54, // 55: granary.app.v1.AppService.Rank:input_type -> granary.app.v1.RankRequest
+	7,  // 56: granary.app.v1.AppService.ApplyApp:output_type -> granary.app.v1.ApplyAppResponse
+	9,  // 57: granary.app.v1.AppService.ListApps:output_type -> granary.app.v1.ListAppsResponse
+	11, // 58: granary.app.v1.AppService.GetApp:output_type -> granary.app.v1.GetAppResponse
+	13, // 59: granary.app.v1.AppService.GetAppVersion:output_type -> granary.app.v1.GetAppVersionResponse
+	55, // 60: granary.app.v1.AppService.GetAppStats:output_type -> granary.app.v1.GetAppStatsResponse
+	56, // 61: granary.app.v1.AppService.AcceptTraining:output_type -> granary.app.v1.AcceptTrainingResponse
+	15, // 62: granary.app.v1.AppService.RebuildApp:output_type -> granary.app.v1.RebuildAppResponse
+	17, // 63: granary.app.v1.AppService.DeleteApp:output_type -> granary.app.v1.DeleteAppResponse
+	20, // 64: granary.app.v1.AppService.SendEvents:output_type -> granary.app.v1.SendEventsResponse
+	22, // 65: granary.app.v1.AppService.StreamEvents:output_type -> granary.app.v1.StreamEventsResponse
+	24, // 66: granary.app.v1.AppService.GetFeatures:output_type -> granary.app.v1.GetFeaturesResponse
+	26, // 67: granary.app.v1.AppService.PreviewEvent:output_type -> granary.app.v1.PreviewEventResponse
+	28, // 68: granary.app.v1.AppService.DeleteEntity:output_type -> granary.app.v1.DeleteEntityResponse
+	33, // 69: granary.app.v1.AppService.PreviewDeletion:output_type -> granary.app.v1.PreviewDeletionResponse
+	30, // 70: granary.app.v1.AppService.ListErasures:output_type -> granary.app.v1.ListErasuresResponse
+	57, // 71: granary.app.v1.AppService.ExplainDecision:output_type -> granary.app.v1.ExplainDecisionResponse
+	58, // 72: granary.app.v1.AppService.ChangeLists:output_type -> granary.app.v1.ChangeListsResponse
+	59, // 73: granary.app.v1.AppService.GetLists:output_type -> granary.app.v1.GetListsResponse
+	60, // 74: granary.app.v1.AppService.EditList:output_type -> granary.app.v1.EditListResponse
+	61, // 75: granary.app.v1.AppService.ReplaceList:output_type -> granary.app.v1.ReplaceListResponse
+	62, // 76: granary.app.v1.AppService.GetListRows:output_type -> granary.app.v1.GetListRowsResponse
+	63, // 77: granary.app.v1.AppService.Rank:output_type -> granary.app.v1.RankResponse
+	56, // [56:78] is the sub-list for method output_type
+	34, // [34:56] is the sub-list for method input_type
+	34, // [34:34] is the sub-list for extension type_name
+	34, // [34:34] is the sub-list for extension extendee
+	0,  // [0:34] is the sub-list for field type_name
 }
 
 func init() { file_granary_app_v1_app_proto_init() }
@@ -3513,7 +3096,7 @@ func file_granary_app_v1_app_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_app_v1_app_proto_rawDesc), len(file_granary_app_v1_app_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   41,
+			NumMessages:   37,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

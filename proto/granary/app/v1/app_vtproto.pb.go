@@ -1914,28 +1914,6 @@ func (m *DeleteEntityResponse) MarshalToSizedBufferVT(dAtA []byte) (int, error) 
 			dAtA[i] = 0x9a
 		}
 	}
-	if m.MoreActors {
-		i--
-		dAtA[i] = 1
-		i--
-		dAtA[i] = 0x1
-		i--
-		dAtA[i] = 0x90
-	}
-	if len(m.Actors) > 0 {
-		for iNdEx := len(m.Actors) - 1; iNdEx >= 0; iNdEx-- {
-			size, err := m.Actors[iNdEx].MarshalToSizedBufferVT(dAtA[:i])
-			if err != nil {
-				return 0, err
-			}
-			i -= size
-			i = protohelpers.EncodeVarint(dAtA, i, uint64(size))
-			i--
-			dAtA[i] = 0x1
-			i--
-			dAtA[i] = 0x8a
-		}
-	}
 	if len(m.Incomplete) > 0 {
 		for iNdEx := len(m.Incomplete) - 1; iNdEx >= 0; iNdEx-- {
 			i -= len(m.Incomplete[iNdEx])
@@ -1945,18 +1923,6 @@ func (m *DeleteEntityResponse) MarshalToSizedBufferVT(dAtA []byte) (int, error) 
 			dAtA[i] = 0x1
 			i--
 			dAtA[i] = 0x82
-		}
-	}
-	if len(m.RemainingKeys) > 0 {
-		for iNdEx := len(m.RemainingKeys) - 1; iNdEx >= 0; iNdEx-- {
-			size, err := m.RemainingKeys[iNdEx].MarshalToSizedBufferVT(dAtA[:i])
-			if err != nil {
-				return 0, err
-			}
-			i -= size
-			i = protohelpers.EncodeVarint(dAtA, i, uint64(size))
-			i--
-			dAtA[i] = 0x7a
 		}
 	}
 	if len(m.Erased) > 0 {
@@ -1976,15 +1942,6 @@ func (m *DeleteEntityResponse) MarshalToSizedBufferVT(dAtA []byte) (int, error) 
 			dAtA[i] = 0x72
 		}
 	}
-	if len(m.Feeds) > 0 {
-		for iNdEx := len(m.Feeds) - 1; iNdEx >= 0; iNdEx-- {
-			i -= len(m.Feeds[iNdEx])
-			copy(dAtA[i:], m.Feeds[iNdEx])
-			i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.Feeds[iNdEx])))
-			i--
-			dAtA[i] = 0x6a
-		}
-	}
 	if len(m.Lists) > 0 {
 		for iNdEx := len(m.Lists) - 1; iNdEx >= 0; iNdEx-- {
 			i -= len(m.Lists[iNdEx])
@@ -1994,40 +1951,10 @@ func (m *DeleteEntityResponse) MarshalToSizedBufferVT(dAtA []byte) (int, error) 
 			dAtA[i] = 0x62
 		}
 	}
-	if len(m.Timers) > 0 {
-		for iNdEx := len(m.Timers) - 1; iNdEx >= 0; iNdEx-- {
-			i -= len(m.Timers[iNdEx])
-			copy(dAtA[i:], m.Timers[iNdEx])
-			i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.Timers[iNdEx])))
-			i--
-			dAtA[i] = 0x5a
-		}
-	}
-	if len(m.CountedBy) > 0 {
-		for iNdEx := len(m.CountedBy) - 1; iNdEx >= 0; iNdEx-- {
-			i -= len(m.CountedBy[iNdEx])
-			copy(dAtA[i:], m.CountedBy[iNdEx])
-			i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.CountedBy[iNdEx])))
-			i--
-			dAtA[i] = 0x52
-		}
-	}
 	if m.Mentions != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Mentions))
 		i--
 		dAtA[i] = 0x48
-	}
-	if m.Truncated {
-		i--
-		dAtA[i] = 1
-		i--
-		dAtA[i] = 0x40
-	}
-	if m.Searched {
-		i--
-		dAtA[i] = 1
-		i--
-		dAtA[i] = 0x38
 	}
 	if len(m.Owners) > 0 {
 		for iNdEx := len(m.Owners) - 1; iNdEx >= 0; iNdEx-- {
@@ -2045,27 +1972,6 @@ func (m *DeleteEntityResponse) MarshalToSizedBufferVT(dAtA []byte) (int, error) 
 			i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.Dependents[iNdEx])))
 			i--
 			dAtA[i] = 0x2a
-		}
-	}
-	if len(m.CopiedBy) > 0 {
-		for iNdEx := len(m.CopiedBy) - 1; iNdEx >= 0; iNdEx-- {
-			i -= len(m.CopiedBy[iNdEx])
-			copy(dAtA[i:], m.CopiedBy[iNdEx])
-			i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.CopiedBy[iNdEx])))
-			i--
-			dAtA[i] = 0x22
-		}
-	}
-	if len(m.Remaining) > 0 {
-		for iNdEx := len(m.Remaining) - 1; iNdEx >= 0; iNdEx-- {
-			size, err := m.Remaining[iNdEx].MarshalToSizedBufferVT(dAtA[:i])
-			if err != nil {
-				return 0, err
-			}
-			i -= size
-			i = protohelpers.EncodeVarint(dAtA, i, uint64(size))
-			i--
-			dAtA[i] = 0x1a
 		}
 	}
 	if len(m.Spared) > 0 {
@@ -2252,96 +2158,6 @@ func (m *ErasureStatus) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	return len(dAtA) - i, nil
 }
 
-func (m *RemainingActor) MarshalVT() (dAtA []byte, err error) {
-	if m == nil {
-		return nil, nil
-	}
-	size := m.SizeVT()
-	dAtA = make([]byte, size)
-	n, err := m.MarshalToSizedBufferVT(dAtA[:size])
-	if err != nil {
-		return nil, err
-	}
-	return dAtA[:n], nil
-}
-
-func (m *RemainingActor) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
-	if m == nil {
-		return 0, nil
-	}
-	i := len(dAtA)
-	_ = i
-	var l int
-	_ = l
-	if m.unknownFields != nil {
-		i -= len(m.unknownFields)
-		copy(dAtA[i:], m.unknownFields)
-	}
-	if len(m.Key) > 0 {
-		i -= len(m.Key)
-		copy(dAtA[i:], m.Key)
-		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.Key)))
-		i--
-		dAtA[i] = 0x12
-	}
-	if len(m.Actor) > 0 {
-		i -= len(m.Actor)
-		copy(dAtA[i:], m.Actor)
-		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.Actor)))
-		i--
-		dAtA[i] = 0xa
-	}
-	return len(dAtA) - i, nil
-}
-
-func (m *RemainingKey) MarshalVT() (dAtA []byte, err error) {
-	if m == nil {
-		return nil, nil
-	}
-	size := m.SizeVT()
-	dAtA = make([]byte, size)
-	n, err := m.MarshalToSizedBufferVT(dAtA[:size])
-	if err != nil {
-		return nil, err
-	}
-	return dAtA[:n], nil
-}
-
-func (m *RemainingKey) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
-	if m == nil {
-		return 0, nil
-	}
-	i := len(dAtA)
-	_ = i
-	var l int
-	_ = l
-	if m.unknownFields != nil {
-		i -= len(m.unknownFields)
-		copy(dAtA[i:], m.unknownFields)
-	}
-	if m.Dependent {
-		i--
-		dAtA[i] = 1
-		i--
-		dAtA[i] = 0x18
-	}
-	if len(m.Key) > 0 {
-		i -= len(m.Key)
-		copy(dAtA[i:], m.Key)
-		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.Key)))
-		i--
-		dAtA[i] = 0x12
-	}
-	if len(m.Entity) > 0 {
-		i -= len(m.Entity)
-		copy(dAtA[i:], m.Entity)
-		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.Entity)))
-		i--
-		dAtA[i] = 0xa
-	}
-	return len(dAtA) - i, nil
-}
-
 func (m *PreviewDeletionRequest) MarshalVT() (dAtA []byte, err error) {
 	if m == nil {
 		return nil, nil
@@ -2429,118 +2245,6 @@ func (m *PreviewDeletionResponse) MarshalToSizedBufferVT(dAtA []byte) (int, erro
 		}
 		i -= size
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(size))
-		i--
-		dAtA[i] = 0xa
-	}
-	return len(dAtA) - i, nil
-}
-
-func (m *RemainingEvents) MarshalVT() (dAtA []byte, err error) {
-	if m == nil {
-		return nil, nil
-	}
-	size := m.SizeVT()
-	dAtA = make([]byte, size)
-	n, err := m.MarshalToSizedBufferVT(dAtA[:size])
-	if err != nil {
-		return nil, err
-	}
-	return dAtA[:n], nil
-}
-
-func (m *RemainingEvents) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
-	if m == nil {
-		return 0, nil
-	}
-	i := len(dAtA)
-	_ = i
-	var l int
-	_ = l
-	if m.unknownFields != nil {
-		i -= len(m.unknownFields)
-		copy(dAtA[i:], m.unknownFields)
-	}
-	if len(m.Owner) > 0 {
-		i -= len(m.Owner)
-		copy(dAtA[i:], m.Owner)
-		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.Owner)))
-		i--
-		dAtA[i] = 0x5a
-	}
-	if len(m.Ids) > 0 {
-		for iNdEx := len(m.Ids) - 1; iNdEx >= 0; iNdEx-- {
-			i -= len(m.Ids[iNdEx])
-			copy(dAtA[i:], m.Ids[iNdEx])
-			i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.Ids[iNdEx])))
-			i--
-			dAtA[i] = 0x52
-		}
-	}
-	if m.Item {
-		i--
-		dAtA[i] = 1
-		i--
-		dAtA[i] = 0x48
-	}
-	if m.Partial {
-		i--
-		dAtA[i] = 1
-		i--
-		dAtA[i] = 0x40
-	}
-	if len(m.Others) > 0 {
-		for k := range m.Others {
-			v := m.Others[k]
-			baseI := i
-			i = protohelpers.EncodeVarint(dAtA, i, uint64(v))
-			i--
-			dAtA[i] = 0x10
-			i -= len(k)
-			copy(dAtA[i:], k)
-			i = protohelpers.EncodeVarint(dAtA, i, uint64(len(k)))
-			i--
-			dAtA[i] = 0xa
-			i = protohelpers.EncodeVarint(dAtA, i, uint64(baseI-i))
-			i--
-			dAtA[i] = 0x3a
-		}
-	}
-	if len(m.Key) > 0 {
-		i -= len(m.Key)
-		copy(dAtA[i:], m.Key)
-		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.Key)))
-		i--
-		dAtA[i] = 0x32
-	}
-	if len(m.Entity) > 0 {
-		i -= len(m.Entity)
-		copy(dAtA[i:], m.Entity)
-		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.Entity)))
-		i--
-		dAtA[i] = 0x2a
-	}
-	if m.Exclusive {
-		i--
-		dAtA[i] = 1
-		i--
-		dAtA[i] = 0x20
-	}
-	if m.Count != 0 {
-		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Count))
-		i--
-		dAtA[i] = 0x18
-	}
-	if len(m.Event) > 0 {
-		i -= len(m.Event)
-		copy(dAtA[i:], m.Event)
-		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.Event)))
-		i--
-		dAtA[i] = 0x12
-	}
-	if len(m.Grain) > 0 {
-		i -= len(m.Grain)
-		copy(dAtA[i:], m.Grain)
-		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.Grain)))
 		i--
 		dAtA[i] = 0xa
 	}
@@ -3376,18 +3080,6 @@ func (m *DeleteEntityResponse) SizeVT() (n int) {
 			n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 		}
 	}
-	if len(m.Remaining) > 0 {
-		for _, e := range m.Remaining {
-			l = e.SizeVT()
-			n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
-		}
-	}
-	if len(m.CopiedBy) > 0 {
-		for _, s := range m.CopiedBy {
-			l = len(s)
-			n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
-		}
-	}
 	if len(m.Dependents) > 0 {
 		for _, s := range m.Dependents {
 			l = len(s)
@@ -3400,35 +3092,11 @@ func (m *DeleteEntityResponse) SizeVT() (n int) {
 			n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 		}
 	}
-	if m.Searched {
-		n += 2
-	}
-	if m.Truncated {
-		n += 2
-	}
 	if m.Mentions != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.Mentions))
 	}
-	if len(m.CountedBy) > 0 {
-		for _, s := range m.CountedBy {
-			l = len(s)
-			n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
-		}
-	}
-	if len(m.Timers) > 0 {
-		for _, s := range m.Timers {
-			l = len(s)
-			n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
-		}
-	}
 	if len(m.Lists) > 0 {
 		for _, s := range m.Lists {
-			l = len(s)
-			n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
-		}
-	}
-	if len(m.Feeds) > 0 {
-		for _, s := range m.Feeds {
 			l = len(s)
 			n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 		}
@@ -3441,26 +3109,11 @@ func (m *DeleteEntityResponse) SizeVT() (n int) {
 			n += mapEntrySize + 1 + protohelpers.SizeOfVarint(uint64(mapEntrySize))
 		}
 	}
-	if len(m.RemainingKeys) > 0 {
-		for _, e := range m.RemainingKeys {
-			l = e.SizeVT()
-			n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
-		}
-	}
 	if len(m.Incomplete) > 0 {
 		for _, s := range m.Incomplete {
 			l = len(s)
 			n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
 		}
-	}
-	if len(m.Actors) > 0 {
-		for _, e := range m.Actors {
-			l = e.SizeVT()
-			n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
-		}
-	}
-	if m.MoreActors {
-		n += 3
 	}
 	if len(m.Redacted) > 0 {
 		for k, v := range m.Redacted {
@@ -3564,45 +3217,6 @@ func (m *ErasureStatus) SizeVT() (n int) {
 	return n
 }
 
-func (m *RemainingActor) SizeVT() (n int) {
-	if m == nil {
-		return 0
-	}
-	var l int
-	_ = l
-	l = len(m.Actor)
-	if l > 0 {
-		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
-	}
-	l = len(m.Key)
-	if l > 0 {
-		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
-	}
-	n += len(m.unknownFields)
-	return n
-}
-
-func (m *RemainingKey) SizeVT() (n int) {
-	if m == nil {
-		return 0
-	}
-	var l int
-	_ = l
-	l = len(m.Entity)
-	if l > 0 {
-		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
-	}
-	l = len(m.Key)
-	if l > 0 {
-		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
-	}
-	if m.Dependent {
-		n += 2
-	}
-	n += len(m.unknownFields)
-	return n
-}
-
 func (m *PreviewDeletionRequest) SizeVT() (n int) {
 	if m == nil {
 		return 0
@@ -3636,62 +3250,6 @@ func (m *PreviewDeletionResponse) SizeVT() (n int) {
 	_ = l
 	if m.Deletion != nil {
 		l = m.Deletion.SizeVT()
-		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
-	}
-	n += len(m.unknownFields)
-	return n
-}
-
-func (m *RemainingEvents) SizeVT() (n int) {
-	if m == nil {
-		return 0
-	}
-	var l int
-	_ = l
-	l = len(m.Grain)
-	if l > 0 {
-		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
-	}
-	l = len(m.Event)
-	if l > 0 {
-		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
-	}
-	if m.Count != 0 {
-		n += 1 + protohelpers.SizeOfVarint(uint64(m.Count))
-	}
-	if m.Exclusive {
-		n += 2
-	}
-	l = len(m.Entity)
-	if l > 0 {
-		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
-	}
-	l = len(m.Key)
-	if l > 0 {
-		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
-	}
-	if len(m.Others) > 0 {
-		for k, v := range m.Others {
-			_ = k
-			_ = v
-			mapEntrySize := 1 + len(k) + protohelpers.SizeOfVarint(uint64(len(k))) + 1 + protohelpers.SizeOfVarint(uint64(v))
-			n += mapEntrySize + 1 + protohelpers.SizeOfVarint(uint64(mapEntrySize))
-		}
-	}
-	if m.Partial {
-		n += 2
-	}
-	if m.Item {
-		n += 2
-	}
-	if len(m.Ids) > 0 {
-		for _, s := range m.Ids {
-			l = len(s)
-			n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
-		}
-	}
-	l = len(m.Owner)
-	if l > 0 {
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
 	n += len(m.unknownFields)
@@ -5408,23 +4966,6 @@ func (m *DeleteEntityResponse) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			m.Spared = append(m.Spared, string(dAtA[iNdEx:postIndex]))
 			iNdEx = postIndex
-		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Remaining"); err != nil {
-				return err
-			}
-			m.Remaining = append(m.Remaining, &RemainingEvents{})
-			if err := m.Remaining[len(m.Remaining)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
-				return err
-			}
-			iNdEx = postIndex
-		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "CopiedBy"); err != nil {
-				return err
-			}
-			m.CopiedBy = append(m.CopiedBy, string(dAtA[iNdEx:postIndex]))
-			iNdEx = postIndex
 		case 5:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Dependents"); err != nil {
@@ -5439,53 +4980,16 @@ func (m *DeleteEntityResponse) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			m.Owners = append(m.Owners, string(dAtA[iNdEx:postIndex]))
 			iNdEx = postIndex
-		case 7:
-			var v int
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Searched"); err != nil {
-				return err
-			}
-			v = int(varint)
-			m.Searched = bool(v != 0)
-		case 8:
-			var v int
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Truncated"); err != nil {
-				return err
-			}
-			v = int(varint)
-			m.Truncated = bool(v != 0)
 		case 9:
 			if m.Mentions, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Mentions"); err != nil {
 				return err
 			}
-		case 10:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "CountedBy"); err != nil {
-				return err
-			}
-			m.CountedBy = append(m.CountedBy, string(dAtA[iNdEx:postIndex]))
-			iNdEx = postIndex
-		case 11:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Timers"); err != nil {
-				return err
-			}
-			m.Timers = append(m.Timers, string(dAtA[iNdEx:postIndex]))
-			iNdEx = postIndex
 		case 12:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Lists"); err != nil {
 				return err
 			}
 			m.Lists = append(m.Lists, string(dAtA[iNdEx:postIndex]))
-			iNdEx = postIndex
-		case 13:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Feeds"); err != nil {
-				return err
-			}
-			m.Feeds = append(m.Feeds, string(dAtA[iNdEx:postIndex]))
 			iNdEx = postIndex
 		case 14:
 			var postIndex int
@@ -5549,16 +5053,6 @@ func (m *DeleteEntityResponse) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			m.Erased[mapkey] = mapvalue
 			iNdEx = postIndex
-		case 15:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "RemainingKeys"); err != nil {
-				return err
-			}
-			m.RemainingKeys = append(m.RemainingKeys, &RemainingKey{})
-			if err := m.RemainingKeys[len(m.RemainingKeys)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
-				return err
-			}
-			iNdEx = postIndex
 		case 16:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Incomplete"); err != nil {
@@ -5566,24 +5060,6 @@ func (m *DeleteEntityResponse) UnmarshalVT(dAtA []byte) (err error) {
 			}
 			m.Incomplete = append(m.Incomplete, string(dAtA[iNdEx:postIndex]))
 			iNdEx = postIndex
-		case 17:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Actors"); err != nil {
-				return err
-			}
-			m.Actors = append(m.Actors, &RemainingActor{})
-			if err := m.Actors[len(m.Actors)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
-				return err
-			}
-			iNdEx = postIndex
-		case 18:
-			var v int
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "MoreActors"); err != nil {
-				return err
-			}
-			v = int(varint)
-			m.MoreActors = bool(v != 0)
 		case 19:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Redacted"); err != nil {
@@ -5814,76 +5290,6 @@ func (m *ErasureStatus) UnmarshalVT(dAtA []byte) (err error) {
 	}
 	return nil
 }
-func (m *RemainingActor) UnmarshalVT(dAtA []byte) (err error) {
-	l := len(dAtA)
-	iNdEx := 0
-	for iNdEx < l {
-		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "RemainingActor")
-		if err != nil {
-			return err
-		}
-		iNdEx = next
-		switch fieldNum {
-		case 1:
-			if m.Actor, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Actor"); err != nil {
-				return err
-			}
-		case 2:
-			if m.Key, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Key"); err != nil {
-				return err
-			}
-		default:
-			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
-				return err
-			}
-		}
-	}
-
-	if iNdEx > l {
-		return io.ErrUnexpectedEOF
-	}
-	return nil
-}
-func (m *RemainingKey) UnmarshalVT(dAtA []byte) (err error) {
-	l := len(dAtA)
-	iNdEx := 0
-	for iNdEx < l {
-		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "RemainingKey")
-		if err != nil {
-			return err
-		}
-		iNdEx = next
-		switch fieldNum {
-		case 1:
-			if m.Entity, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Entity"); err != nil {
-				return err
-			}
-		case 2:
-			if m.Key, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Key"); err != nil {
-				return err
-			}
-		case 3:
-			var v int
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Dependent"); err != nil {
-				return err
-			}
-			v = int(varint)
-			m.Dependent = bool(v != 0)
-		default:
-			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
-				return err
-			}
-		}
-	}
-
-	if iNdEx > l {
-		return io.ErrUnexpectedEOF
-	}
-	return nil
-}
 func (m *PreviewDeletionRequest) UnmarshalVT(dAtA []byte) (err error) {
 	l := len(dAtA)
 	iNdEx := 0
@@ -5950,146 +5356,6 @@ func (m *PreviewDeletionResponse) UnmarshalVT(dAtA []byte) (err error) {
 				return err
 			}
 			iNdEx = postIndex
-		default:
-			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
-				return err
-			}
-		}
-	}
-
-	if iNdEx > l {
-		return io.ErrUnexpectedEOF
-	}
-	return nil
-}
-func (m *RemainingEvents) UnmarshalVT(dAtA []byte) (err error) {
-	l := len(dAtA)
-	iNdEx := 0
-	for iNdEx < l {
-		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "RemainingEvents")
-		if err != nil {
-			return err
-		}
-		iNdEx = next
-		switch fieldNum {
-		case 1:
-			if m.Grain, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Grain"); err != nil {
-				return err
-			}
-		case 2:
-			if m.Event, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Event"); err != nil {
-				return err
-			}
-		case 3:
-			if m.Count, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Count"); err != nil {
-				return err
-			}
-		case 4:
-			var v int
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Exclusive"); err != nil {
-				return err
-			}
-			v = int(varint)
-			m.Exclusive = bool(v != 0)
-		case 5:
-			if m.Entity, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Entity"); err != nil {
-				return err
-			}
-		case 6:
-			if m.Key, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Key"); err != nil {
-				return err
-			}
-		case 7:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Others"); err != nil {
-				return err
-			}
-			if m.Others == nil {
-				m.Others = make(map[string]uint32)
-			}
-			var mapkey string
-			var mapvalue uint32
-			for iNdEx < postIndex {
-				entryPreIndex := iNdEx
-				var wire uint64
-				var varint uint64
-				if varint, iNdEx, err = decode.Varint(dAtA, iNdEx); err != nil {
-					return err
-				}
-				wire = uint64(varint)
-				fieldNum := int32(wire >> 3)
-				if fieldNum == 1 {
-					var stringLenmapkey uint64
-					var varint uint64
-					if varint, iNdEx, err = decode.Varint(dAtA, iNdEx); err != nil {
-						return err
-					}
-					stringLenmapkey = uint64(varint)
-					intStringLenmapkey := int(stringLenmapkey)
-					if intStringLenmapkey < 0 {
-						return protohelpers.ErrInvalidLength
-					}
-					postStringIndexmapkey := iNdEx + intStringLenmapkey
-					if postStringIndexmapkey < 0 {
-						return protohelpers.ErrInvalidLength
-					}
-					if postStringIndexmapkey > l {
-						return io.ErrUnexpectedEOF
-					}
-					mapkey = string(dAtA[iNdEx:postStringIndexmapkey])
-					iNdEx = postStringIndexmapkey
-				} else if fieldNum == 2 {
-					var varint uint64
-					if varint, iNdEx, err = decode.Varint(dAtA, iNdEx); err != nil {
-						return err
-					}
-					mapvalue = uint32(varint)
-				} else {
-					iNdEx = entryPreIndex
-					skippy, err := protohelpers.Skip(dAtA[iNdEx:])
-					if err != nil {
-						return err
-					}
-					if (skippy < 0) || (iNdEx+skippy) < 0 {
-						return protohelpers.ErrInvalidLength
-					}
-					if (iNdEx + skippy) > postIndex {
-						return io.ErrUnexpectedEOF
-					}
-					iNdEx += skippy
-				}
-			}
-			m.Others[mapkey] = mapvalue
-			iNdEx = postIndex
-		case 8:
-			var v int
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Partial"); err != nil {
-				return err
-			}
-			v = int(varint)
-			m.Partial = bool(v != 0)
-		case 9:
-			var v int
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Item"); err != nil {
-				return err
-			}
-			v = int(varint)
-			m.Item = bool(v != 0)
-		case 10:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Ids"); err != nil {
-				return err
-			}
-			m.Ids = append(m.Ids, string(dAtA[iNdEx:postIndex]))
-			iNdEx = postIndex
-		case 11:
-			if m.Owner, iNdEx, err = decode.String(dAtA, iNdEx, wireType, "Owner"); err != nil {
-				return err
-			}
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
@@ -7889,27 +7155,6 @@ func (m *DeleteEntityResponse) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			m.Spared = append(m.Spared, stringValue)
 			iNdEx = postIndex
-		case 3:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Remaining"); err != nil {
-				return err
-			}
-			m.Remaining = append(m.Remaining, &RemainingEvents{})
-			if err := m.Remaining[len(m.Remaining)-1].UnmarshalVTUnsafe(dAtA[iNdEx:postIndex]); err != nil {
-				return err
-			}
-			iNdEx = postIndex
-		case 4:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "CopiedBy"); err != nil {
-				return err
-			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.CopiedBy = append(m.CopiedBy, stringValue)
-			iNdEx = postIndex
 		case 5:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Dependents"); err != nil {
@@ -7932,48 +7177,10 @@ func (m *DeleteEntityResponse) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			m.Owners = append(m.Owners, stringValue)
 			iNdEx = postIndex
-		case 7:
-			var v int
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Searched"); err != nil {
-				return err
-			}
-			v = int(varint)
-			m.Searched = bool(v != 0)
-		case 8:
-			var v int
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Truncated"); err != nil {
-				return err
-			}
-			v = int(varint)
-			m.Truncated = bool(v != 0)
 		case 9:
 			if m.Mentions, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Mentions"); err != nil {
 				return err
 			}
-		case 10:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "CountedBy"); err != nil {
-				return err
-			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.CountedBy = append(m.CountedBy, stringValue)
-			iNdEx = postIndex
-		case 11:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Timers"); err != nil {
-				return err
-			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Timers = append(m.Timers, stringValue)
-			iNdEx = postIndex
 		case 12:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Lists"); err != nil {
@@ -7984,17 +7191,6 @@ func (m *DeleteEntityResponse) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
 			}
 			m.Lists = append(m.Lists, stringValue)
-			iNdEx = postIndex
-		case 13:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Feeds"); err != nil {
-				return err
-			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Feeds = append(m.Feeds, stringValue)
 			iNdEx = postIndex
 		case 14:
 			var postIndex int
@@ -8062,16 +7258,6 @@ func (m *DeleteEntityResponse) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			m.Erased[mapkey] = mapvalue
 			iNdEx = postIndex
-		case 15:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "RemainingKeys"); err != nil {
-				return err
-			}
-			m.RemainingKeys = append(m.RemainingKeys, &RemainingKey{})
-			if err := m.RemainingKeys[len(m.RemainingKeys)-1].UnmarshalVTUnsafe(dAtA[iNdEx:postIndex]); err != nil {
-				return err
-			}
-			iNdEx = postIndex
 		case 16:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Incomplete"); err != nil {
@@ -8083,24 +7269,6 @@ func (m *DeleteEntityResponse) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 			}
 			m.Incomplete = append(m.Incomplete, stringValue)
 			iNdEx = postIndex
-		case 17:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Actors"); err != nil {
-				return err
-			}
-			m.Actors = append(m.Actors, &RemainingActor{})
-			if err := m.Actors[len(m.Actors)-1].UnmarshalVTUnsafe(dAtA[iNdEx:postIndex]); err != nil {
-				return err
-			}
-			iNdEx = postIndex
-		case 18:
-			var v int
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "MoreActors"); err != nil {
-				return err
-			}
-			v = int(varint)
-			m.MoreActors = bool(v != 0)
 		case 19:
 			var postIndex int
 			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Redacted"); err != nil {
@@ -8343,76 +7511,6 @@ func (m *ErasureStatus) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 	}
 	return nil
 }
-func (m *RemainingActor) UnmarshalVTUnsafe(dAtA []byte) (err error) {
-	l := len(dAtA)
-	iNdEx := 0
-	for iNdEx < l {
-		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "RemainingActor")
-		if err != nil {
-			return err
-		}
-		iNdEx = next
-		switch fieldNum {
-		case 1:
-			if m.Actor, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Actor"); err != nil {
-				return err
-			}
-		case 2:
-			if m.Key, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Key"); err != nil {
-				return err
-			}
-		default:
-			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
-				return err
-			}
-		}
-	}
-
-	if iNdEx > l {
-		return io.ErrUnexpectedEOF
-	}
-	return nil
-}
-func (m *RemainingKey) UnmarshalVTUnsafe(dAtA []byte) (err error) {
-	l := len(dAtA)
-	iNdEx := 0
-	for iNdEx < l {
-		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "RemainingKey")
-		if err != nil {
-			return err
-		}
-		iNdEx = next
-		switch fieldNum {
-		case 1:
-			if m.Entity, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Entity"); err != nil {
-				return err
-			}
-		case 2:
-			if m.Key, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Key"); err != nil {
-				return err
-			}
-		case 3:
-			var v int
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Dependent"); err != nil {
-				return err
-			}
-			v = int(varint)
-			m.Dependent = bool(v != 0)
-		default:
-			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
-				return err
-			}
-		}
-	}
-
-	if iNdEx > l {
-		return io.ErrUnexpectedEOF
-	}
-	return nil
-}
 func (m *PreviewDeletionRequest) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 	l := len(dAtA)
 	iNdEx := 0
@@ -8479,154 +7577,6 @@ func (m *PreviewDeletionResponse) UnmarshalVTUnsafe(dAtA []byte) (err error) {
 				return err
 			}
 			iNdEx = postIndex
-		default:
-			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
-				return err
-			}
-		}
-	}
-
-	if iNdEx > l {
-		return io.ErrUnexpectedEOF
-	}
-	return nil
-}
-func (m *RemainingEvents) UnmarshalVTUnsafe(dAtA []byte) (err error) {
-	l := len(dAtA)
-	iNdEx := 0
-	for iNdEx < l {
-		preIndex := iNdEx
-		fieldNum, wireType, next, err := decode.Tag(dAtA, iNdEx, "RemainingEvents")
-		if err != nil {
-			return err
-		}
-		iNdEx = next
-		switch fieldNum {
-		case 1:
-			if m.Grain, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Grain"); err != nil {
-				return err
-			}
-		case 2:
-			if m.Event, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Event"); err != nil {
-				return err
-			}
-		case 3:
-			if m.Count, iNdEx, err = decode.Int[uint32](dAtA, iNdEx, wireType, "Count"); err != nil {
-				return err
-			}
-		case 4:
-			var v int
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Exclusive"); err != nil {
-				return err
-			}
-			v = int(varint)
-			m.Exclusive = bool(v != 0)
-		case 5:
-			if m.Entity, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Entity"); err != nil {
-				return err
-			}
-		case 6:
-			if m.Key, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Key"); err != nil {
-				return err
-			}
-		case 7:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Others"); err != nil {
-				return err
-			}
-			if m.Others == nil {
-				m.Others = make(map[string]uint32)
-			}
-			var mapkey string
-			var mapvalue uint32
-			for iNdEx < postIndex {
-				entryPreIndex := iNdEx
-				var wire uint64
-				var varint uint64
-				if varint, iNdEx, err = decode.Varint(dAtA, iNdEx); err != nil {
-					return err
-				}
-				wire = uint64(varint)
-				fieldNum := int32(wire >> 3)
-				if fieldNum == 1 {
-					var stringLenmapkey uint64
-					var varint uint64
-					if varint, iNdEx, err = decode.Varint(dAtA, iNdEx); err != nil {
-						return err
-					}
-					stringLenmapkey = uint64(varint)
-					intStringLenmapkey := int(stringLenmapkey)
-					if intStringLenmapkey < 0 {
-						return protohelpers.ErrInvalidLength
-					}
-					postStringIndexmapkey := iNdEx + intStringLenmapkey
-					if postStringIndexmapkey < 0 {
-						return protohelpers.ErrInvalidLength
-					}
-					if postStringIndexmapkey > l {
-						return io.ErrUnexpectedEOF
-					}
-					if intStringLenmapkey == 0 {
-						mapkey = ""
-					} else {
-						mapkey = unsafe.String(&dAtA[iNdEx], intStringLenmapkey)
-					}
-					iNdEx = postStringIndexmapkey
-				} else if fieldNum == 2 {
-					var varint uint64
-					if varint, iNdEx, err = decode.Varint(dAtA, iNdEx); err != nil {
-						return err
-					}
-					mapvalue = uint32(varint)
-				} else {
-					iNdEx = entryPreIndex
-					skippy, err := protohelpers.Skip(dAtA[iNdEx:])
-					if err != nil {
-						return err
-					}
-					if (skippy < 0) || (iNdEx+skippy) < 0 {
-						return protohelpers.ErrInvalidLength
-					}
-					if (iNdEx + skippy) > postIndex {
-						return io.ErrUnexpectedEOF
-					}
-					iNdEx += skippy
-				}
-			}
-			m.Others[mapkey] = mapvalue
-			iNdEx = postIndex
-		case 8:
-			var v int
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Partial"); err != nil {
-				return err
-			}
-			v = int(varint)
-			m.Partial = bool(v != 0)
-		case 9:
-			var v int
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "Item"); err != nil {
-				return err
-			}
-			v = int(varint)
-			m.Item = bool(v != 0)
-		case 10:
-			var postIndex int
-			if iNdEx, postIndex, err = decode.DelimitedField(dAtA, iNdEx, wireType, "Ids"); err != nil {
-				return err
-			}
-			var stringValue string
-			if (postIndex - iNdEx) > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], (postIndex - iNdEx))
-			}
-			m.Ids = append(m.Ids, stringValue)
-			iNdEx = postIndex
-		case 11:
-			if m.Owner, iNdEx, err = decode.AliasedString(dAtA, iNdEx, wireType, "Owner"); err != nil {
-				return err
-			}
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err

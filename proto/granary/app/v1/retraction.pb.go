@@ -319,7 +319,7 @@ type UndoImportResponse struct {
 	Actors []string `protobuf:"bytes,7,rep,name=actors,proto3" json:"actors,omitempty"`
 	// As in RetractEventsResponse.
 	MoreActors bool `protobuf:"varint,8,opt,name=more_actors,json=moreActors,proto3" json:"more_actors,omitempty"`
-	// The call was a dry run. Nodes before release 0.9.0 ignore the request's dry_run.
+	// The call was a dry run.
 	DryRun        bool `protobuf:"varint,9,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -30,9 +30,7 @@ type QueueRequest struct {
 	// A hash of the parts of the app that the index depends on.
 	Version uint64 `protobuf:"fixed64,2,opt,name=version,proto3" json:"version,omitempty"`
 	// The encoded state of the app, once a leader has asked for it.
-	App []byte `protobuf:"bytes,3,opt,name=app,proto3" json:"app,omitempty"`
-	// Order amounts by their major units.
-	MajorUnits    bool `protobuf:"varint,4,opt,name=major_units,json=majorUnits,proto3" json:"major_units,omitempty"`
+	App           []byte `protobuf:"bytes,3,opt,name=app,proto3" json:"app,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -86,13 +84,6 @@ func (x *QueueRequest) GetApp() []byte {
 		return x.App
 	}
 	return nil
-}
-
-func (x *QueueRequest) GetMajorUnits() bool {
-	if x != nil {
-		return x.MajorUnits
-	}
-	return false
 }
 
 // QueueResponse is the response to a QueueRequest.
@@ -190,13 +181,11 @@ var File_granary_entity_v1_review_index_proto protoreflect.FileDescriptor
 
 const file_granary_entity_v1_review_index_proto_rawDesc = "" +
 	"\n" +
-	"$granary/entity/v1/review_index.proto\x12\x11granary.entity.v1\x1a\x1egranary/review/v1/review.proto\"\x94\x01\n" +
+	"$granary/entity/v1/review_index.proto\x12\x11granary.entity.v1\x1a\x1egranary/review/v1/review.proto\"\x86\x01\n" +
 	"\fQueueRequest\x127\n" +
 	"\x04list\x18\x01 \x01(\v2#.granary.review.v1.ListCasesRequestR\x04list\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x06R\aversion\x12\x10\n" +
-	"\x03app\x18\x03 \x01(\fR\x03app\x12\x1f\n" +
-	"\vmajor_units\x18\x04 \x01(\bR\n" +
-	"majorUnits\"\xcd\x01\n" +
+	"\x03app\x18\x03 \x01(\fR\x03appJ\x04\b\x04\x10\x05R\vmajor_units\"\xcd\x01\n" +
 	"\rQueueResponse\x12\x1c\n" +
 	"\tpositions\x18\x01 \x03(\tR\tpositions\x120\n" +
 	"\x06totals\x18\x02 \x03(\v2\x18.granary.review.v1.TotalR\x06totals\x12\x1b\n" +

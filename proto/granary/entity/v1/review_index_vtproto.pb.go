@@ -45,12 +45,6 @@ func (m *QueueRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
-	if m.MajorUnits {
-		i--
-		dAtA[i] = 1
-		i--
-		dAtA[i] = 0x20
-	}
 	if len(m.App) > 0 {
 		i -= len(m.App)
 		copy(dAtA[i:], m.App)
@@ -167,9 +161,6 @@ func (m *QueueRequest) SizeVT() (n int) {
 	if l > 0 {
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
-	if m.MajorUnits {
-		n += 2
-	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -251,14 +242,6 @@ func (m *QueueRequest) UnmarshalVT(dAtA []byte) (err error) {
 				m.App = []byte{}
 			}
 			iNdEx = postIndex
-		case 4:
-			var v int
-			var varint uint64
-			if varint, iNdEx, err = decode.VarintField(dAtA, iNdEx, wireType, "MajorUnits"); err != nil {
-				return err
-			}
-			v = int(varint)
-			m.MajorUnits = bool(v != 0)
 		default:
 			if iNdEx, err = decode.Unknown(dAtA, preIndex, &m.unknownFields); err != nil {
 				return err
