@@ -12,6 +12,7 @@ import (
 )
 
 func TestScansAndSealingPayBesideRemoteCalls(t *testing.T) {
+	t.Parallel()
 	c := newTallies(t, 1)
 	n, registry := c.procs[0].node, prometheus.NewRegistry()
 	registry.MustRegister(n.engine.Admission)

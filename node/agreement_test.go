@@ -20,6 +20,7 @@ import (
 	"github.com/granary-dev/granary/internal/entry"
 	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/test/testkit"
+	"github.com/granary-dev/granary/test/testkit/simtime"
 )
 
 // newAgreeing is a cluster of three that compares its replicas several times a second.
@@ -80,10 +81,11 @@ func (c *three) alter(node int, k, v []byte) {
 func (c *three) rebuilt(node int, shard, old uint64) {
 	c.t.Helper()
 	on := c.procs[node].node.engine.Node
-	c.await(fmt.Sprintf("node %d has another replica of shard %d than %s", node+1, shard, multiraft.ReplicaName(old)), func(n *Node) bool {
-		id, failed := n.holds(shard)
-		return n.engine.Node != on || id != 0 && id != old && !failed && placement.SerialOf(id) > placement.SerialOf(old)
-	})
+	c.await(fmt.Sprintf("node %d has another replica of shard %d than %s", node+1, shard, multiraft.ReplicaName(old)),
+		func(n *Node) bool {
+			id, failed := n.holds(shard)
+			return n.engine.Node != on || id != 0 && id != old && !failed && placement.SerialOf(id) > placement.SerialOf(old)
+		})
 	c.settled(3)
 }
 
@@ -138,158 +140,165 @@ func (c *three) headKey(grain string) (shard uint64, k []byte) {
 // TestAgreementFindsAWrongHead: a derived key of a follower is altered while the cluster runs; the leader finds it, and the
 // follower is rebuilt under another id. What was acknowledged is there, by every node.
 func TestAgreementFindsAWrongHead(t *testing.T) {
-	t.Parallel()
-	c := newAgreeing(t, 2)
-	c.count(0, 0, 200)
-	shard, k := c.headKey("p7")
-	bad, leader := c.follower(shard)
-	old := c.replica(bad, shard)
-	c.same() // what is altered now, no checkpoint will write again
-	if n := c.differences(); n != 0 {
-		t.Fatalf("%d differences before anything was altered", n)
-	}
-	c.alter(bad, k, []byte{99, 1, 1})
-	c.count(leader, 200, 5) // not of the grain whose head is wrong
-	c.rebuilt(bad, shard, old)
-	if n := c.differences(); n == 0 {
-		t.Error("nobody counted a difference")
-	}
-	if err := c.procs[bad].node.store.Usable(shard, old); err == nil {
-		t.Errorf("replica %s may be opened again", multiraft.ReplicaName(old))
-	}
-	c.count(bad, 205, 95)
-	c.same()
-	for by := range 3 {
-		if got := c.total(by); got != 300 {
-			t.Errorf("node %d knows %d events, 300 were acknowledged", by+1, got)
+	simtime.Test(t, func(t *testing.T) {
+		c := newAgreeing(t, 2)
+		c.count(0, 0, 200)
+		shard, k := c.headKey("p7")
+		bad, leader := c.follower(shard)
+		old := c.replica(bad, shard)
+		c.same() // what is altered now, no checkpoint will write again
+		if n := c.differences(); n != 0 {
+			t.Fatalf("%d differences before anything was altered", n)
 		}
-	}
+		c.alter(bad, k, []byte{99, 1, 1})
+		c.count(leader, 200, 5) // not of the grain whose head is wrong
+		c.rebuilt(bad, shard, old)
+		if n := c.differences(); n == 0 {
+			t.Error("nobody counted a difference")
+		}
+		if err := c.procs[bad].node.store.Usable(shard, old); err == nil {
+			t.Errorf("replica %s may be opened again", multiraft.ReplicaName(old))
+		}
+		c.count(bad, 205, 95)
+		c.same()
+		for by := range 3 {
+			if got := c.total(by); got != 300 {
+				t.Errorf("node %d knows %d events, 300 were acknowledged", by+1, got)
+			}
+		}
+	})
 }
 
 // TestAgreementFindsAWrongLeader: the same, where the one that leads is wrong: it hands over, and is rebuilt.
 func TestAgreementFindsAWrongLeader(t *testing.T) {
-	t.Parallel()
-	c := newAgreeing(t, 2)
-	c.count(0, 0, 200)
-	shard, k := c.headKey("p7")
-	_, bad := c.follower(shard)
-	old := c.replica(bad, shard)
-	c.same()
-	c.alter(bad, k, []byte{99, 1, 1})
-	c.rebuilt(bad, shard, old)
-	c.count(bad, 200, 50)
-	c.same()
-	for by := range 3 {
-		if got := c.total(by); got != 250 {
-			t.Errorf("node %d knows %d events, 250 were acknowledged", by+1, got)
+	simtime.Test(t, func(t *testing.T) {
+		c := newAgreeing(t, 2)
+		c.count(0, 0, 200)
+		shard, k := c.headKey("p7")
+		_, bad := c.follower(shard)
+		old := c.replica(bad, shard)
+		c.same()
+		c.alter(bad, k, []byte{99, 1, 1})
+		c.rebuilt(bad, shard, old)
+		c.count(bad, 200, 50)
+		c.same()
+		for by := range 3 {
+			if got := c.total(by); got != 250 {
+				t.Errorf("node %d knows %d events, 250 were acknowledged", by+1, got)
+			}
 		}
-	}
+	})
 }
 
 // TestAgreementFindsAWrongLog: an entry in the log of a follower is altered, with checksums that are right for it.
 func TestAgreementFindsAWrongLog(t *testing.T) {
-	t.Parallel()
-	c := newAgreeing(t, 2)
-	c.count(0, 0, 100)
-	shard, _ := c.headKey("p7")
-	bad, leader := c.follower(shard)
-	old := c.replica(bad, shard)
-	c.same()
-	k := binary.BigEndian.AppendUint64(append(binary.BigEndian.AppendUint64(nil, shard), 0x01), 1)
-	c.alter(bad, k, entry.AppendFrame(nil, shard, 1, 1, 0, []byte("something else")))
-	c.rebuilt(bad, shard, old)
-	c.count(leader, 100, 50)
-	c.same()
+	simtime.Test(t, func(t *testing.T) {
+		c := newAgreeing(t, 2)
+		c.count(0, 0, 100)
+		shard, _ := c.headKey("p7")
+		bad, leader := c.follower(shard)
+		old := c.replica(bad, shard)
+		c.same()
+		k := binary.BigEndian.AppendUint64(append(binary.BigEndian.AppendUint64(nil, shard), 0x01), 1)
+		c.alter(bad, k, entry.AppendFrame(nil, shard, 1, 1, 0, []byte("something else")))
+		c.rebuilt(bad, shard, old)
+		c.count(leader, 100, 50)
+		c.same()
+	})
 }
 
 // TestRemovedReplicaStaysRemoved: a replica in quarantine is so behind a restart, and is rebuilt then; what it was is never
 // opened again, and its data is gone.
 func TestRemovedReplicaStaysRemoved(t *testing.T) {
-	t.Parallel()
-	c := newAgreeing(t, 2)
-	c.count(0, 0, 100)
-	shard, _ := c.headKey("p7")
-	bad, leader := c.follower(shard)
-	old := c.replica(bad, shard)
-	c.same()
-	// the verdict of a leader, and the end of the node before it is rebuilt
-	node := c.procs[bad].node
-	if err := node.store.Quarantine(shard, old, "a test"); err != nil {
-		t.Fatal(err)
-	}
-	c.kill(bad)
-	c.count(leader, 100, 50)
-	c.start(bad)
-	node = c.procs[bad].node
-	c.await("the replica is out of service", func(n *Node) bool {
-		id, failed := n.holds(shard)
-		return n != node || failed && id == old || id != old
+	simtime.Test(t, func(t *testing.T) {
+		c := newAgreeing(t, 2)
+		c.count(0, 0, 100)
+		shard, _ := c.headKey("p7")
+		bad, leader := c.follower(shard)
+		old := c.replica(bad, shard)
+		c.same()
+		// the verdict of a leader, and the end of the node before it is rebuilt
+		node := c.procs[bad].node
+		if err := node.store.Quarantine(shard, old, "a test"); err != nil {
+			t.Fatal(err)
+		}
+		c.kill(bad)
+		c.count(leader, 100, 50)
+		c.start(bad)
+		node = c.procs[bad].node
+		c.await("the replica is out of service", func(n *Node) bool {
+			id, failed := n.holds(shard)
+			return n != node || failed && id == old || id != old
+		})
+		if node.commitHas(shard, old) {
+			t.Fatal("a replica in quarantine was opened")
+		}
+		c.rebuilt(bad, shard, old)
+		c.same()
+		now := c.replica(bad, shard)
+		// a message for the old replica, as one that was long on its way, opens nothing
+		one, to := uint64(1), old
+		node.engine.ReceiveRaft(c.procs[leader].node.engine.Node, []transport.RaftMessage{{Shard: shard,
+			M: &raftpb.Message{Type: raftpb.MsgHeartbeat.Enum(), To: &to, From: &one, Term: &one}}})
+		c.kill(bad)
+		c.start(bad)
+		c.settled(3)
+		if got := c.replica(bad, shard); got != now {
+			t.Errorf("after a restart the replica is %s, it was %s", multiraft.ReplicaName(got), multiraft.ReplicaName(now))
+		}
+		if err := c.procs[bad].node.store.Usable(shard, old); !errors.Is(err, persistence.ErrReplicaOver) ||
+			!strings.Contains(err.Error(), "removed") {
+			t.Errorf("the old replica: %v", err)
+		}
+		c.same()
 	})
-	if node.commitHas(shard, old) {
-		t.Fatal("a replica in quarantine was opened")
-	}
-	c.rebuilt(bad, shard, old)
-	c.same()
-	now := c.replica(bad, shard)
-	// a message for the old replica, as one that was long on its way, opens nothing
-	one, to := uint64(1), old
-	node.engine.ReceiveRaft(c.procs[leader].node.engine.Node, []transport.RaftMessage{{Shard: shard,
-		M: &raftpb.Message{Type: raftpb.MsgHeartbeat.Enum(), To: &to, From: &one, Term: &one}}})
-	c.kill(bad)
-	c.start(bad)
-	c.settled(3)
-	if got := c.replica(bad, shard); got != now {
-		t.Errorf("after a restart the replica is %s, it was %s", multiraft.ReplicaName(got), multiraft.ReplicaName(now))
-	}
-	if err := c.procs[bad].node.store.Usable(shard, old); !errors.Is(err, persistence.ErrReplicaOver) || !strings.Contains(err.Error(), "removed") {
-		t.Errorf("the old replica: %v", err)
-	}
-	c.same()
 }
 
 // TestDroppedReplicaNeverVotes: what a replica held is deleted, without a quarantine before, and the node dies and comes back.
 // Messages for the replica are still on their way, and the others still count it as a voter; but it has forgotten its votes, so
 // it must not be opened again, and without the leader there is no majority until that is back.
 func TestDroppedReplicaNeverVotes(t *testing.T) {
-	t.Parallel()
-	c := newThree(t, 3, 1)
-	c.start(0, 1, 2)
-	c.settled(3)
-	c.count(0, 0, 100)
-	bad, leader := c.follower(1)
-	old := c.replica(bad, 1)
-	node := c.procs[bad].node
-	node.engine.Get(1).Post(replica.Remove{ID: old})
-	c.await("the replica is dropped", func(n *Node) bool {
-		return n != node || n.engine.Deleted.Load() == 1
-	})
-	c.kill(bad)
-	c.start(bad)
-	c.count(leader, 100, 20) // so that there are messages for it, by the other follower's vote
-	c.kill(leader)
-	for end := time.Now().Add(3 * time.Second); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
-		if held := c.replica(bad, 1); held != 0 {
-			t.Fatalf("replica %s is open again", multiraft.ReplicaName(held))
-		}
-		for i, p := range c.procs {
-			if p == nil {
-				continue
+	simtime.Test(t, func(t *testing.T) {
+		c := newThree(t, 3, 1)
+		c.start(0, 1, 2)
+		c.settled(3)
+		c.count(0, 0, 100)
+		bad, leader := c.follower(1)
+		old := c.replica(bad, 1)
+		node := c.procs[bad].node
+		node.engine.Get(1).Post(replica.Remove{ID: old})
+		c.await("the replica is dropped", func(n *Node) bool {
+			return n != node || n.engine.Deleted.Load() == 1
+		})
+		c.kill(bad)
+		c.start(bad)
+		c.count(leader, 100, 20) // so that there are messages for it, by the other follower's vote
+		c.kill(leader)
+		for end := time.Now().Add(3 * time.Second); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
+			if held := c.replica(bad, 1); held != 0 {
+				t.Fatalf("replica %s is open again", multiraft.ReplicaName(held))
 			}
-			for _, l := range p.node.dir.Groups().Led {
-				if l.Shard == 1 {
-					t.Fatalf("node %d was elected by a replica that has forgotten its votes", i+1)
+			for i, p := range c.procs {
+				if p == nil {
+					continue
+				}
+				for _, l := range p.node.dir.Groups().Led {
+					if l.Shard == 1 {
+						t.Fatalf("node %d was elected by a replica that has forgotten its votes", i+1)
+					}
 				}
 			}
 		}
-	}
-	if err := c.procs[bad].node.store.Usable(1, old); !errors.Is(err, persistence.ErrReplicaOver) || !strings.Contains(err.Error(), "was removed") {
-		t.Errorf("the replica that was dropped: %v", err)
-	}
-	c.start(leader)
-	c.count(leader, 120, 20)
-	if got := c.total(leader); got != 140 {
-		t.Errorf("%d events are known, 140 were acknowledged", got)
-	}
+		if err := c.procs[bad].node.store.Usable(1, old); !errors.Is(err, persistence.ErrReplicaOver) ||
+			!strings.Contains(err.Error(), "was removed") {
+			t.Errorf("the replica that was dropped: %v", err)
+		}
+		c.start(leader)
+		c.count(leader, 120, 20)
+		if got := c.total(leader); got != 140 {
+			t.Errorf("%d events are known, 140 were acknowledged", got)
+		}
+	})
 }
 
 // commitHas tells whether a node's groups know a replica's leader, as they do while it is open.

@@ -16,6 +16,7 @@ import (
 	"github.com/granary-dev/granary/cluster/replication/multiraft"
 	"github.com/granary-dev/granary/persistence"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
+	"github.com/granary-dev/granary/test/testkit/simtime"
 )
 
 func (c *three) bootstrapNode() int {
@@ -23,60 +24,61 @@ func (c *three) bootstrapNode() int {
 }
 
 func TestFirstEventsSurviveTheBootstrapNode(t *testing.T) {
-	t.Parallel()
-	c := newThree(t, 3, 8)
-	c.start(0, 1, 2)
-	first := c.bootstrapNode()
-	for _, g := range c.procs[first].node.dir.Groups().Led {
-		if len(g.Conf.Voters) != 3 {
-			t.Fatalf("serving while %s has voters %v", multiraft.ShardName(g.Shard), g.Conf.Voters)
+	simtime.Test(t, func(t *testing.T) {
+		c := newThree(t, 3, 8)
+		c.start(0, 1, 2)
+		first := c.bootstrapNode()
+		for _, g := range c.procs[first].node.dir.Groups().Led {
+			if len(g.Conf.Voters) != 3 {
+				t.Fatalf("serving while %s has voters %v", multiraft.ShardName(g.Shard), g.Conf.Voters)
+			}
 		}
-	}
-	c.count(first, 0, 50)
-	c.kill(first)
-	c.count((first+1)%3, 50, 50)
-	if got := c.total((first + 1) % 3); got != 100 {
-		t.Errorf("%d of 100 acknowledged events", got)
-	}
+		c.count(first, 0, 50)
+		c.kill(first)
+		c.count((first+1)%3, 50, 50)
+		if got := c.total((first + 1) % 3); got != 100 {
+			t.Errorf("%d of 100 acknowledged events", got)
+		}
+	})
 }
 
 func TestWipedBootstrapNodeStops(t *testing.T) {
-	t.Parallel()
-	c := newThree(t, 3, 2)
-	peer, seeds := "", []string(nil)
-	c.change = func(i int, o *ProcessOptions) {
-		o.Cluster.Expect = 0
-		if i == 0 {
-			o.Cluster.Seeds = seeds
-			if peer != "" {
-				o.Cluster.ListenPeer = peer
+	simtime.Test(t, func(t *testing.T) {
+		c := newThree(t, 3, 2)
+		peer, seeds := "", []string(nil)
+		c.change = func(i int, o *ProcessOptions) {
+			o.Cluster.Expect = 0
+			if i == 0 {
+				o.Cluster.Seeds = seeds
+				if peer != "" {
+					o.Cluster.ListenPeer = peer
+				}
 			}
 		}
-	}
-	c.start(0, 1, 2)
-	c.settled(3)
-	c.count(0, 0, 50)
-	old := c.procs[0].node.cluster.net.Gossip.PeerAddress
-	host, _, _ := net.SplitHostPort(old)
-	c.kill(0)
-	for _, peer = range []string{old, net.JoinHostPort(host, "0")} { // found by a link, then by gossip alone
-		c.dirs[0] = t.TempDir()
-		says(t, refused(t, c.options(0)), "bootstrapped a second cluster", "start with join")
-		restart := c.options(0)
-		restart.Cluster.ListenPeer, restart.Cluster.ListenGossip = host+":0", host+":0" // where nobody finds it
-		says(t, refused(t, restart), "DUPLICATE-CLUSTER")
-	}
-	c.dirs[0], seeds = t.TempDir(), c.gossip[1:]
-	c.start(0)
-	c.count(0, 50, 50)
-	if got := c.total(0); got != 100 {
-		t.Errorf("%d of 100 acknowledged events after rejoining", got)
-	}
+		c.start(0, 1, 2)
+		c.settled(3)
+		c.count(0, 0, 50)
+		old := c.procs[0].node.cluster.net.Gossip.PeerAddress
+		host, _, _ := net.SplitHostPort(old)
+		c.kill(0)
+		for _, peer = range []string{old, net.JoinHostPort(host, "0")} { // found by a link, then by gossip alone
+			c.dirs[0] = t.TempDir()
+			says(t, refused(t, c.options(0)), "bootstrapped a second cluster", "start with join")
+			restart := c.options(0)
+			restart.Cluster.ListenPeer, restart.Cluster.ListenGossip = host+":0", host+":0" // where nobody finds it
+			says(t, refused(t, restart), "DUPLICATE-CLUSTER")
+		}
+		c.dirs[0], seeds = t.TempDir(), c.gossip[1:]
+		c.start(0)
+		c.count(0, 50, 50)
+		if got := c.total(0); got != 100 {
+			t.Errorf("%d of 100 acknowledged events after rejoining", got)
+		}
+	})
 }
 
 // newGrown returns a cluster of two whose first node has no join addresses and keeps its peer address.
 func newGrown(t *testing.T) *three {
-	t.Parallel()
 	c, address := newThree(t, 2, 2), ""
 	c.change = func(i int, o *ProcessOptions) {
 		o.Cluster.Expect = 0
@@ -101,6 +103,7 @@ func expectDuplicate(t *testing.T, o ProcessOptions) {
 }
 
 func TestWipedNodeOutwaitsAHangingDial(t *testing.T) {
+	t.Parallel()
 	c := newGrown(t)
 	c.kill(0)
 	c.dirs[0] = t.TempDir()
@@ -119,27 +122,29 @@ func TestWipedNodeOutwaitsAHangingDial(t *testing.T) {
 }
 
 func TestWipedNodeWaitsAgainAfterARestart(t *testing.T) {
-	c := newGrown(t)
-	c.kill(0)
-	c.dirs[0] = t.TempDir()
-	hidden := c.options(0)
-	host, _, _ := net.SplitHostPort(hidden.Cluster.ListenPeer)
-	hidden.Cluster.ListenPeer, hidden.Cluster.ListenGossip = host+":0", host+":0"
-	ctx, interrupt := context.WithCancel(t.Context())
-	defer interrupt()
-	hidden.Waiting = func(reason string) {
-		if strings.Contains(reason, "no existing cluster") {
-			interrupt()
+	simtime.Test(t, func(t *testing.T) {
+		c := newGrown(t)
+		c.kill(0)
+		c.dirs[0] = t.TempDir()
+		hidden := c.options(0)
+		host, _, _ := net.SplitHostPort(hidden.Cluster.ListenPeer)
+		hidden.Cluster.ListenPeer, hidden.Cluster.ListenGossip = host+":0", host+":0"
+		ctx, interrupt := context.WithCancel(t.Context())
+		defer interrupt()
+		hidden.Waiting = func(reason string) {
+			if strings.Contains(reason, "no existing cluster") {
+				interrupt()
+			}
 		}
-	}
-	if _, err := Serve(ctx, hidden); !errors.Is(err, context.Canceled) {
-		t.Fatalf("the interrupted start returned %v", err)
-	}
-	expectDuplicate(t, c.options(0))
+		if _, err := Serve(ctx, hidden); !errors.Is(err, context.Canceled) {
+			t.Fatalf("the interrupted start returned %v", err)
+		}
+		expectDuplicate(t, c.options(0))
+	})
 }
 
 func TestWrongClockAtStartStaysOutOfTheJournal(t *testing.T) {
-	t.Parallel()
+	t.Parallel() // in real time, because nodes compare clocks only over links with a latency
 	t.Run("replicated", func(t *testing.T) { testWrongClockAtStart(t, 3) })
 	t.Run("no follower to take over", func(t *testing.T) { testWrongClockAtStart(t, 1) })
 }
@@ -192,7 +197,7 @@ func testWrongClockAtStart(t *testing.T, replicationFactor int) {
 }
 
 func TestRestartBesideASlowClock(t *testing.T) {
-	t.Parallel()
+	t.Parallel() // in real time, because nodes compare clocks only over links with a latency
 	c := newThree(t, 3, 2)
 	c.change = func(i int, o *ProcessOptions) {
 		if i == 0 {

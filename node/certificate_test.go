@@ -12,6 +12,7 @@ import (
 )
 
 func TestEveryNodeReportsAMembersExpiredCertificate(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	err := certs.Init(dir, nil, 5*time.Second)
 	if err != nil {
@@ -21,7 +22,7 @@ func TestEveryNodeReportsAMembersExpiredCertificate(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := newAppCluster(t, 3, nil)
+	c := newAppCluster(t, 3)
 	c.kill(2)
 	tune := c.tune
 	c.tune = func(o *ProcessOptions) {

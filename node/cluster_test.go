@@ -8,10 +8,8 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"runtime"
 	"runtime/debug"
 	"slices"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -25,9 +23,13 @@ import (
 	"github.com/granary-dev/granary/cluster/placement"
 	"github.com/granary-dev/granary/cluster/replication/multiraft"
 	"github.com/granary-dev/granary/grains/catalog"
+	"github.com/granary-dev/granary/internal/netaddr"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 	"github.com/granary-dev/granary/test/testkit"
+	"github.com/granary-dev/granary/test/testkit/simtime"
+	"github.com/granary-dev/granary/test/testkit/testclient"
+	"github.com/granary-dev/granary/test/testkit/testdisk"
 )
 
 // TestMain lets more tests run beside each other than there are cores, as clusters mostly wait, and nodes be in a hurry.
@@ -42,12 +44,13 @@ func TestMain(m *testing.M) {
 	}
 	testkit.DefaultFlags(map[string]string{"test.parallel": parallel})
 	if flag.Lookup("test.bench").Value.String() == "" {
-		vfs.Default = unsyncedFS{vfs.Default}
+		vfs.Default = testdisk.Unsynced(vfs.Default) // tests of durability and of stalls inject a file system
 	}
 	os.Exit(m.Run())
 }
 
-// three is a cluster of processes in one, on loopback, with real gossip, links and disks.
+// three is a cluster of processes in one, with real gossip, links and disks. Its network is in memory if the test is
+// simulated, and otherwise on loopback.
 type three struct {
 	t      *testing.T
 	dirs   []string
@@ -58,33 +61,10 @@ type three struct {
 	change func(i int, o *ProcessOptions) // of what each node is started with; nil: nothing
 }
 
-// clusters counts those that tests made.
-var clusters atomic.Uint32
-
-// loopback is an address that no other cluster of these tests has, where the system answers to more than one: between the
-// choice of a port and its use by a node, nobody else can take it there.
-func loopback() string {
-	if n := clusters.Add(1); runtime.GOOS == "linux" {
-		return fmt.Sprintf("127.%d.%d.%d", 1+os.Getpid()%250, n/250, 1+n%250)
-	}
-	return "127.0.0.1"
-}
-
 func newThree(t *testing.T, nodes, shards int) *three {
 	t.Helper()
-	c := &three{t: t, shards: shards, procs: make([]*Process, nodes)}
-	host := loopback()
-	for i := range nodes {
-		port := 0
-		if host != "127.0.0.1" {
-			port = 7301 + i // which nobody gets who asks for any
-		}
-		l, err := net.Listen("tcp", net.JoinHostPort(host, strconv.Itoa(port)))
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer l.Close() // when all have theirs, or two may get the same
-		c.gossip = append(c.gossip, l.Addr().String())
+	c := &three{t: t, shards: shards, procs: make([]*Process, nodes), gossip: simtime.Addresses(t, nodes)}
+	for range nodes {
 		c.dirs = append(c.dirs, t.TempDir())
 	}
 	t.Cleanup(func() {
@@ -98,17 +78,24 @@ func newThree(t *testing.T, nodes, shards int) *three {
 	return c
 }
 
+// anyPort returns an address for a free port on a node's host. Clients still call the port of a killed node, so it must
+// not go to a node of another test.
+func (c *three) anyPort(i int) string { return net.JoinHostPort(netaddr.Host(c.gossip[i]), "0") }
+
+// client connects to a running node.
+func (c *three) client(i int) testclient.Client {
+	c.t.Helper()
+	p := c.procs[i]
+	return testclient.Client{T: c.t, Conn: testclient.Connect(c.t, p.Addr()), Catalog: p.node.opts.Catalog,
+		Router: p.node.Router()}
+}
+
 func (c *three) options(i int) ProcessOptions {
 	logger := slog.New(slog.DiscardHandler)
 	if os.Getenv("GRANARY_TEST_LOG") != "" {
 		logger = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug})).With("n", i+1)
 	}
-	// A port of a node that was killed must not go to somebody else: clients still call it, and a node of another test would take their events.
-	host, _, err := net.SplitHostPort(c.gossip[i])
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	free := net.JoinHostPort(host, "0")
+	free := c.anyPort(i)
 	o := ProcessOptions{
 		Metrics: true,
 		// Dozens of nodes run at a time: with larger tables their logs reserve gigabytes.
@@ -162,6 +149,8 @@ func (c *three) kill(i int) {
 	p.node.Kill()
 }
 
+const underRace = testkit.Race
+
 // hang is when a test gives up waiting for what comes about in seconds where nothing else runs: no machine is as slow.
 const hang = testkit.Timeout
 
@@ -214,7 +203,7 @@ func (c *three) settled(voters int) {
 // count publishes n events to many grains by one node, and returns when all are acknowledged.
 func (c *three) count(by, from, n int) {
 	c.t.Helper()
-	conn, err := client.Dial(c.procs[by].Addr())
+	conn, err := testclient.Dial(c.procs[by].Addr())
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -246,7 +235,7 @@ func (c *three) count(by, from, n int) {
 // total is the sum of what all grains say, read by one node.
 func (c *three) total(by int) (events int) {
 	c.t.Helper()
-	conn, err := client.Dial(c.procs[by].Addr())
+	conn, err := testclient.Dial(c.procs[by].Addr())
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -272,39 +261,40 @@ func (c *three) seq(ctx context.Context, conn *grpc.ClientConn, by int, probe st
 // TestThreeNodes: three empty nodes find each other and form a cluster; every shard gets three voters; any node takes any
 // event and answers any question; and when one dies, what was acknowledged is there, and the others go on.
 func TestThreeNodes(t *testing.T) {
-	t.Parallel()
-	c := newThree(t, 3, 8)
-	c.start(0, 1, 2)
-	c.settled(3)
-	for by := range 3 {
-		c.count(by, by*200, 200)
-	}
-	for by := range 3 {
-		if got := c.total(by); got != 600 {
-			t.Errorf("node %d knows %d events, 600 were acknowledged", by+1, got)
+	simtime.Test(t, func(t *testing.T) {
+		c := newThree(t, 3, 8)
+		c.start(0, 1, 2)
+		c.settled(3)
+		for by := range 3 {
+			c.count(by, by*200, 200)
 		}
-	}
-	c.kill(1)
-	c.count(0, 600, 200)
-	if got := c.total(2); got != 800 {
-		t.Errorf("behind the death of a node %d events are known, 800 were acknowledged", got)
-	}
-	c.start(1)
-	c.settled(3)
-	c.kill(0)
-	c.count(1, 800, 200)
-	for _, by := range []int{1, 2} {
-		if got := c.total(by); got != 1000 {
-			t.Errorf("node %d knows %d events, 1000 were acknowledged", by+1, got)
+		for by := range 3 {
+			if got := c.total(by); got != 600 {
+				t.Errorf("node %d knows %d events, 600 were acknowledged", by+1, got)
+			}
 		}
-	}
+		c.kill(1)
+		c.count(0, 600, 200)
+		if got := c.total(2); got != 800 {
+			t.Errorf("behind the death of a node %d events are known, 800 were acknowledged", got)
+		}
+		c.start(1)
+		c.settled(3)
+		c.kill(0)
+		c.count(1, 800, 200)
+		for _, by := range []int{1, 2} {
+			if got := c.total(by); got != 1000 {
+				t.Errorf("node %d knows %d events, 1000 were acknowledged", by+1, got)
+			}
+		}
+	})
 }
 
 // callers call a node until they are stopped; wait tells how many calls there were and how long the longest took, less what the
 // machine's own moments of standing still explain: a call passes through about ten goroutines.
 func (c *three) callers(by, n int) (wait func() (calls int64, longest time.Duration)) {
 	c.t.Helper()
-	conn, err := client.Dial(c.procs[by].Addr())
+	conn, err := testclient.Dial(c.procs[by].Addr())
 	if err != nil {
 		c.t.Fatal(err)
 	}

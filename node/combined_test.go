@@ -25,6 +25,9 @@ import (
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 	"github.com/granary-dev/granary/test/testkit"
+	"github.com/granary-dev/granary/test/testkit/simtime"
+	"github.com/granary-dev/granary/test/testkit/testclient"
+	"github.com/granary-dev/granary/test/testkit/testdisk"
 )
 
 var combinedSeeds = flag.Int("combined-seeds", 2, "number of seeds for TestFeaturesTogether")
@@ -87,7 +90,7 @@ type combined struct {
 	*aging
 	model
 	random  *rand.Rand
-	disk    *volume
+	disk    *testdisk.Volume
 	backups *backup.Repository
 	saved   *model // at the last backup
 	full    bool
@@ -99,7 +102,7 @@ type combined struct {
 func TestFeaturesTogether(t *testing.T) {
 	t.Parallel()
 	for seed := range *combinedSeeds {
-		t.Run(strconv.Itoa(seed), func(t *testing.T) {
+		simtime.Run(t, strconv.Itoa(seed), func(t *testing.T) {
 			c := newCombined(t, uint64(seed))
 			steps := []struct {
 				name  string
@@ -126,13 +129,14 @@ func TestFeaturesTogether(t *testing.T) {
 }
 
 func newCombined(t *testing.T, seed uint64) *combined {
-	c := &combined{aging: &aging{retaining: &retaining{archiving: newArchiving(t, 1)}}, backups: newRepository(t),
-		model: model{streams: map[string][]item{}}, random: rand.New(rand.NewPCG(seed, 0))}
+	c := &combined{aging: &aging{retaining: &retaining{archiving: newArchiving(t, 1)}},
+		backups: testclient.NewRepository(t),
+		model:   model{streams: map[string][]item{}}, random: rand.New(rand.NewPCG(seed, 0))}
 	kinds, err := grains.NewCatalog(append(queue.Kinds(), retainedKind.MustDefine(), retention.Kind.MustDefine())...)
 	c.must(err)
 	c.shards = 2
 	c.tune = func(o *ProcessOptions) {
-		c.disk = &volume{FS: vfs.Default, dir: o.DataDir}
+		c.disk = &testdisk.Volume{FS: vfs.Default, Dir: o.DataDir}
 		c.resizeDisk()
 		o.Catalog, o.Now, o.FS, o.ReserveBytes = kinds, c.now, c.disk, volumeReserve
 		o.Archive.SealAge, o.Archive.RewriteInterval, o.Archive.RetryInterval = time.Hour, oneDay, 100*time.Millisecond
@@ -140,15 +144,15 @@ func newCombined(t *testing.T, seed uint64) *combined {
 	c.start(0)
 	c.dial()
 	keep := durationpb.New(keepDays * oneDay)
-	c.setPolicy(&retention.Policy{Kind: "note", IdleTtl: keep})
-	c.createTopic(&pb.Topic{Name: "orders", MaxAge: keep})
-	c.createTopic(&pb.Topic{Name: "jobs", Retention: pb.Retention_RETENTION_UNTIL_ACKED})
+	c.SetPolicy(&retention.Policy{Kind: "note", IdleTtl: keep})
+	c.CreateTopic(&pb.Topic{Name: "orders", MaxAge: keep})
+	c.CreateTopic(&pb.Topic{Name: "jobs", Retention: pb.Retention_RETENTION_UNTIL_ACKED})
 	for _, stream := range []string{"notes", "orders", "jobs"} {
-		c.must(errorOf(pb.NewSubscriptionServiceClient(c.conn).CreateSubscription(t.Context(),
+		c.must(errorOf(pb.NewSubscriptionServiceClient(c.Conn).CreateSubscription(t.Context(),
 			&pb.CreateSubscriptionRequest{Subscription: &pb.Subscription{Name: stream, Stream: stream}})))
 	}
 	// The window stays open until the next gap, so a restart must read acknowledged jobs again.
-	c.must(errorOf(sqlv1.NewViewServiceClient(c.conn).CreateView(t.Context(), &sqlv1.CreateViewRequest{View: "daily",
+	c.must(errorOf(sqlv1.NewViewServiceClient(c.Conn).CreateView(t.Context(), &sqlv1.CreateViewRequest{View: "daily",
 		Query: &sqlv1.ContinuousQuery{Sql: "SELECT sum(data) AS total FROM jobs", Window: durationpb.New(oneDay)}})))
 	return c
 }
@@ -164,7 +168,7 @@ func (c *combined) randomKey() string { return strconv.Itoa(c.random.IntN(noteKe
 
 func (c *combined) writeAll() {
 	if c.full {
-		err := errorOf(pb.NewTopicServiceClient(c.conn).Publish(c.t.Context(),
+		err := errorOf(pb.NewTopicServiceClient(c.Conn).Publish(c.t.Context(),
 			&pb.PublishRequest{Topic: "jobs", Messages: []*pb.TopicMessage{{Text: "1"}}}))
 		if err == nil || answer.FromStatus(err).Reason != answer.DiskFull {
 			c.t.Fatalf("publishing to a full disk returned %v", err)
@@ -175,8 +179,8 @@ func (c *combined) writeAll() {
 	c.write(note.key, note.text)
 	for _, topic := range []string{"jobs", "orders"} {
 		it := c.add(topic, c.randomKey())
-		c.retry(codes.OK, func() error {
-			return errorOf(pb.NewTopicServiceClient(c.conn).Publish(c.t.Context(), &pb.PublishRequest{Topic: topic,
+		c.Retry(codes.OK, func() error {
+			return errorOf(pb.NewTopicServiceClient(c.Conn).Publish(c.t.Context(), &pb.PublishRequest{Topic: topic,
 				Messages: []*pb.TopicMessage{{Id: it.text, Key: it.key, Text: it.text}}}))
 		})
 	}
@@ -184,8 +188,8 @@ func (c *combined) writeAll() {
 
 func (c *combined) deleteNote() {
 	key := c.randomKey()
-	c.retry(codes.OK, func() error {
-		return errorOf(granaryv1.NewRetentionServiceClient(c.conn).DeleteGrain(c.t.Context(),
+	c.Retry(codes.OK, func() error {
+		return errorOf(granaryv1.NewRetentionServiceClient(c.Conn).DeleteGrain(c.t.Context(),
 			&granaryv1.DeleteGrainRequest{Grain: "note/" + key}))
 	})
 	c.remove("notes", func(it item) bool { return it.key == key })
@@ -196,14 +200,14 @@ func (c *combined) consumeAny() { c.consume([]string{"notes", "orders", "jobs"}[
 // consume drains a subscription, which must deliver exactly the unacknowledged messages.
 func (c *combined) consume(stream string) {
 	want := c.texts(stream, func(it item) bool { return !it.acked })
-	subscriptions := pb.NewSubscriptionServiceClient(c.conn)
+	subscriptions := pb.NewSubscriptionServiceClient(c.Conn)
 	var got []string
 	for {
 		req, res := &pb.PullRequest{Subscription: stream, Json: stream == "notes"}, &pb.PullResponse{}
 		if len(got) < len(want) {
 			req.Wait = durationpb.New(time.Minute)
 		}
-		c.retry(codes.OK, func() (err error) {
+		c.Retry(codes.OK, func() (err error) {
 			res, err = subscriptions.Pull(c.t.Context(), req)
 			return err
 		})
@@ -214,7 +218,7 @@ func (c *combined) consume(stream string) {
 		for _, m := range res.Messages {
 			got, ack.AckIds = append(got, pulledText(m)), append(ack.AckIds, m.AckId)
 		}
-		c.retry(codes.OK, func() error { return errorOf(subscriptions.Ack(c.t.Context(), ack)) })
+		c.Retry(codes.OK, func() error { return errorOf(subscriptions.Ack(c.t.Context(), ack)) })
 	}
 	slices.Sort(got)
 	c.same("subscription "+stream, strings.Join(got, " "), strings.Join(want, " "))
@@ -236,14 +240,14 @@ func (c *combined) gap() {
 }
 
 func (c *combined) catchUp() {
-	c.resume()
+	c.Resume()
 	c.compact()
 	c.expire(c.day)
 }
 
 func (c *combined) resizeDisk() {
-	if c.disk.size.Store(0); c.full {
-		c.disk.size.Store(volumeReserve)
+	if c.disk.Size.Store(0); c.full {
+		c.disk.Size.Store(volumeReserve)
 	}
 }
 
@@ -254,13 +258,12 @@ func (c *combined) toggleDisk() {
 }
 
 func (c *combined) backUpOrRestore() {
-	b := bank{three: c.three, conn: c.conn}
 	if c.saved == nil {
-		b.backUp(c.backups)
+		c.BackUp(c.backups)
 		c.saved = new(c.clone())
 		return
 	}
-	c.dirs[0] = b.restore(c.backups, backup.RestoreOptions{})
+	c.dirs[0] = c.Restore(c.backups, backup.RestoreOptions{})
 	c.model, c.saved = *c.saved, nil
 	c.restart()
 }
@@ -275,8 +278,8 @@ func (c *combined) same(what, got, want string) {
 // value returns the only value of a query.
 func (c *combined) value(statement string) (text string) {
 	c.t.Helper()
-	c.retry(codes.OK, func() error {
-		res, err := sqlv1.NewSQLServiceClient(c.conn).Query(c.t.Context(), &sqlv1.QueryRequest{Sql: statement})
+	c.Retry(codes.OK, func() error {
+		res, err := sqlv1.NewSQLServiceClient(c.Conn).Query(c.t.Context(), &sqlv1.QueryRequest{Sql: statement})
 		if err == nil {
 			text = res.Rows[0].Values[0].GetText()
 		}

@@ -24,6 +24,7 @@ import (
 	"github.com/granary-dev/granary/grains/catalog"
 	"github.com/granary-dev/granary/persistence/chunk"
 	"github.com/granary-dev/granary/persistence/verify"
+	"github.com/granary-dev/granary/test/testkit/simtime"
 )
 
 // files of a node's data folder that have an ending, the largest first.
@@ -215,8 +216,7 @@ func TestFlippedBitInATable(t *testing.T) {
 		{"while it runs", false, true,
 			`error="((consistency check|outbox): shard 1 index [0-9]+|shard 1): corrupt: .*`},
 	} {
-		t.Run(test.name, func(t *testing.T) {
-			t.Parallel()
+		simtime.Run(t, test.name, func(t *testing.T) {
 			flipsInATable(t, test.newest, test.running, test.says)
 		})
 	}
@@ -290,27 +290,28 @@ func flipsInATable(t *testing.T, newest, running bool, says string) {
 // TestFlippedBitInALog: one bit of a node's write-ahead log is flipped while it is stopped. It logs which
 // file, comes back as another node and gets everything from its peers.
 func TestFlippedBitInALog(t *testing.T) {
-	t.Parallel()
-	c := newThree(t, 3, 1)
-	c.start(0, 1, 2)
-	c.settled(3)
-	c.count(0, 0, 2000)
-	bad, leader := c.follower(1)
-	c.kill(bad)
-	path, size := c.largestWAL(bad)
-	c.flip(path, size/2)
-	log := c.logged(bad)
-	c.count(leader, 2000, 20)
-	c.start(bad)
-	says(t, log.String(), filepath.Base(path), "is corrupt at offset")
-	c.settled(3)
-	c.kill(leader)
-	c.count(bad, 2020, 30)
-	if got := c.total(bad); got != 2050 {
-		t.Errorf("%d events are known, 2050 were acknowledged", got)
-	}
-	c.start(leader)
-	c.settled(3)
-	c.stop()
-	c.whole()
+	simtime.Test(t, func(t *testing.T) {
+		c := newThree(t, 3, 1)
+		c.start(0, 1, 2)
+		c.settled(3)
+		c.count(0, 0, 2000)
+		bad, leader := c.follower(1)
+		c.kill(bad)
+		path, size := c.largestWAL(bad)
+		c.flip(path, size/2)
+		log := c.logged(bad)
+		c.count(leader, 2000, 20)
+		c.start(bad)
+		says(t, log.String(), filepath.Base(path), "is corrupt at offset")
+		c.settled(3)
+		c.kill(leader)
+		c.count(bad, 2020, 30)
+		if got := c.total(bad); got != 2050 {
+			t.Errorf("%d events are known, 2050 were acknowledged", got)
+		}
+		c.start(leader)
+		c.settled(3)
+		c.stop()
+		c.whole()
+	})
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"strings"
 	"sync"
 	"testing"
@@ -20,9 +19,12 @@ import (
 
 	"github.com/granary-dev/granary/gateway"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/network"
 	"github.com/granary-dev/granary/node"
 	"github.com/granary-dev/granary/persistence/verify"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
+	"github.com/granary-dev/granary/test/testkit/simtime"
+	"github.com/granary-dev/granary/test/testkit/testclient"
 	"github.com/granary-dev/granary/test/testkit/testnode"
 )
 
@@ -70,13 +72,14 @@ func openDoor(t *testing.T, fs vfs.FS, c *grains.Catalog) *door {
 // newDoor serves a node that the test can still kill.
 func newDoor(t *testing.T, n *node.Node, c *grains.Catalog) *door {
 	g := gateway.New(gateway.Options{Catalog: c, Router: n, Logger: slog.New(slog.DiscardHandler)})
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := network.Listen(t.Context(), simtime.Host(t)+":0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	served := make(chan error)
 	go func() { served <- g.Serve(l) }()
-	conn, err := grpc.NewClient(l.Addr().String(), grpc.WithTransportCredentials(insecure.NewCredentials()))
+	conn, err := grpc.NewClient(l.Addr().String(), grpc.WithTransportCredentials(insecure.NewCredentials()),
+		testclient.Dialer)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -17,7 +17,8 @@ import (
 	"github.com/granary-dev/granary/persistence/retention"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
-	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
+	"github.com/granary-dev/granary/test/testkit/simtime"
+	"github.com/granary-dev/granary/test/testkit/testclient"
 )
 
 // newDeleting starts a cluster of [retainedKind] with messaging. It erases only when it is compacted.
@@ -36,7 +37,7 @@ func newDeleting(t *testing.T, nodes int) *retaining {
 	c.start([]int{0, 1, 2}[:nodes]...)
 	c.dial()
 	c.await("messaging is available", func(*Node) bool {
-		_, err := pb.NewTopicServiceClient(c.conn).ListTopics(t.Context(), &pb.ListTopicsRequest{})
+		_, err := pb.NewTopicServiceClient(c.Conn).ListTopics(t.Context(), &pb.ListTopicsRequest{})
 		return err == nil
 	})
 	return c
@@ -45,8 +46,8 @@ func newDeleting(t *testing.T, nodes int) *retaining {
 func (c *retaining) createSubscription(s *pb.Subscription) {
 	c.t.Helper()
 	s.LeaseDuration = durationpb.New(time.Hour)
-	c.retry(codes.OK, func() error {
-		_, err := pb.NewSubscriptionServiceClient(c.conn).CreateSubscription(c.t.Context(),
+	c.Retry(codes.OK, func() error {
+		_, err := pb.NewSubscriptionServiceClient(c.Conn).CreateSubscription(c.t.Context(),
 			&pb.CreateSubscriptionRequest{Subscription: s, Start: &pb.Start{Beginning: true}})
 		return err
 	})
@@ -55,12 +56,12 @@ func (c *retaining) createSubscription(s *pb.Subscription) {
 // peek returns the sorted texts that a subscription of notes delivers, and leaves them in its window.
 func (c *retaining) peek(name string) (texts []string) {
 	c.t.Helper()
-	subscriptions := pb.NewSubscriptionServiceClient(c.conn)
+	subscriptions := pb.NewSubscriptionServiceClient(c.Conn)
 	release := func() error {
 		_, err := subscriptions.Release(c.t.Context(), &pb.ReleaseRequest{Subscription: name, Consumer: "x"})
 		return err
 	}
-	c.retry(codes.OK, func() error {
+	c.Retry(codes.OK, func() error {
 		err := release()
 		for texts = nil; err == nil; {
 			var res *pb.PullResponse
@@ -80,19 +81,6 @@ func (c *retaining) peek(name string) (texts []string) {
 	return texts
 }
 
-// selectTexts returns the first column of a query.
-func (c *retaining) selectTexts(statement string) (texts []string) {
-	c.t.Helper()
-	c.retry(codes.OK, func() error {
-		res, err := sqlv1.NewSQLServiceClient(c.conn).Query(c.t.Context(), &sqlv1.QueryRequest{Sql: statement})
-		for _, row := range res.GetRows() {
-			texts = append(texts, row.Values[0].GetText())
-		}
-		return err
-	})
-	return texts
-}
-
 // expectNotes checks every reader of the stream. Each text ends with a semicolon.
 func (c *retaining) expectNotes(when string, want ...string) {
 	c.t.Helper()
@@ -104,7 +92,7 @@ func (c *retaining) expectNotes(when string, want ...string) {
 		"a new subscription": c.peek(when),
 		"a redelivery":       c.peek("early"),
 		"Subscribe":          tailed[:len(tailed)-1],
-		"SQL":                c.selectTexts("SELECT data ->> 'token' FROM notes"),
+		"SQL":                c.SelectTexts("SELECT data ->> 'token' FROM notes"),
 	} {
 		if slices.Sort(got); !slices.Equal(got, want) {
 			c.t.Errorf("%s: %s has %q, want %q", when, reader, got, want)
@@ -113,66 +101,70 @@ func (c *retaining) expectNotes(when string, want ...string) {
 }
 
 func TestDeletedGrainsMessagesAreHidden(t *testing.T) {
-	dir := t.TempDir() // first, so that it outlives the node
-	c := newDeleting(t, 1)
-	c.createSubscription(&pb.Subscription{Name: "early", Stream: "notes", Mode: pb.Mode_MODE_SHARED})
-	keys := []string{"kept", "command", "turn"}
-	for _, key := range keys {
-		c.write(key, key+"-sealed;")
-	}
-	c.awaitTruncated()
-	for _, key := range keys {
-		c.write(key, key+"-recent;")
-	}
-	c.expect(fmt.Sprint(len(c.peek("early"))), "6")
-	c.delete("command")
-	c.write("turn", "delete farewell;")
-	c.write("command", "reborn;")
-	want := []string{"kept-sealed;", "kept-recent;", "reborn;", "delete farewell;"}
-	c.expectNotes("committed", want...)
-	c.expect(fmt.Sprint(c.selectTexts("SELECT data ->> 'token' FROM note_events ORDER BY 1")),
-		"[kept-recent; kept-sealed; reborn;]")
+	simtime.Test(t, func(t *testing.T) {
+		dir := t.TempDir() // first, so that it outlives the node
+		c := newDeleting(t, 1)
+		c.createSubscription(&pb.Subscription{Name: "early", Stream: "notes", Mode: pb.Mode_MODE_SHARED})
+		keys := []string{"kept", "command", "turn"}
+		for _, key := range keys {
+			c.write(key, key+"-sealed;")
+		}
+		c.awaitTruncated()
+		for _, key := range keys {
+			c.write(key, key+"-recent;")
+		}
+		c.Expect(fmt.Sprint(len(c.peek("early"))), "6")
+		c.delete("command")
+		c.write("turn", "delete farewell;")
+		c.write("command", "reborn;")
+		want := []string{"kept-sealed;", "kept-recent;", "reborn;", "delete farewell;"}
+		c.expectNotes("committed", want...)
+		c.Expect(fmt.Sprint(c.SelectTexts("SELECT data ->> 'token' FROM note_events ORDER BY 1")),
+			"[kept-recent; kept-sealed; reborn;]")
 
-	c.awaitTruncated()
-	c.expectNotes("sealed", want...)
-	backups := newRepository(t)
-	_, err := backups.Create(t.Context(), bank{c.three, c.conn}.source(), false)
-	c.must(err)
-	c.kill(0)
-	c.start(0)
-	c.dial()
-	c.expectNotes("restarted", want...)
+		c.awaitTruncated()
+		c.expectNotes("sealed", want...)
+		backups := testclient.NewRepository(t)
+		_, err := backups.Create(t.Context(), c.BackupSource(), false)
+		c.must(err)
+		c.kill(0)
+		c.start(0)
+		c.dial()
+		c.expectNotes("restarted", want...)
 
-	c.kill(0)
-	_, err = backups.Restore(t.Context(), backup.RestoreOptions{Dir: dir})
-	c.must(err)
-	c.dirs[0] = dir
-	c.start(0)
-	c.dial()
-	c.expectNotes("restored", want...)
-	c.compact()
-	c.expectNotes("erased", want[:3]...)
+		c.kill(0)
+		_, err = backups.Restore(t.Context(), backup.RestoreOptions{Dir: dir})
+		c.must(err)
+		c.dirs[0] = dir
+		c.start(0)
+		c.dial()
+		c.expectNotes("restored", want...)
+		c.compact()
+		c.expectNotes("erased", want[:3]...)
+	})
 }
 
 // Both halves of a split store the earlier messages, but only the owner of a grain journals its deletion.
 func TestDeletedGrainsMessagesAreHiddenAfterSplits(t *testing.T) {
-	c := newDeleting(t, 3)
-	c.createSubscription(&pb.Subscription{Name: "early", Stream: "notes", Mode: pb.Mode_MODE_SHARED})
-	const notes = 24
-	for i := range notes {
-		c.write(fmt.Sprint(i), fmt.Sprint(i, ";"))
-	}
-	c.expect(fmt.Sprint(len(c.peek("early"))), fmt.Sprint(notes))
-	c.delete("0")
-	c.split(0, c.split(0, 1))
-	c.await("all nodes know the splits", func(n *Node) bool { return n.Table().Len() == 3 })
-	var want []string
-	for i := 1; i < notes; i++ {
-		if i%2 == 0 {
-			c.delete(fmt.Sprint(i))
-		} else {
-			want = append(want, fmt.Sprint(i, ";"))
+	simtime.Test(t, func(t *testing.T) {
+		c := newDeleting(t, 3)
+		c.createSubscription(&pb.Subscription{Name: "early", Stream: "notes", Mode: pb.Mode_MODE_SHARED})
+		const notes = 24
+		for i := range notes {
+			c.write(fmt.Sprint(i), fmt.Sprint(i, ";"))
 		}
-	}
-	c.expectNotes("split", want...)
+		c.Expect(fmt.Sprint(len(c.peek("early"))), fmt.Sprint(notes))
+		c.delete("0")
+		c.split(0, c.split(0, 1))
+		c.await("all nodes know the splits", func(n *Node) bool { return n.Table().Len() == 3 })
+		var want []string
+		for i := 1; i < notes; i++ {
+			if i%2 == 0 {
+				c.delete(fmt.Sprint(i))
+			} else {
+				want = append(want, fmt.Sprint(i, ";"))
+			}
+		}
+		c.expectNotes("split", want...)
+	})
 }

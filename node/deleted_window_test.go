@@ -20,6 +20,7 @@ import (
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 	"github.com/granary-dev/granary/query/sql"
 	"github.com/granary-dev/granary/query/view"
+	"github.com/granary-dev/granary/test/testkit/simtime"
 )
 
 // writeAt writes a note whose event time is a number of minutes after a fixed moment.
@@ -29,8 +30,8 @@ func (c *retaining) writeAt(key, text string, minute int64) {
 	c.must(err)
 	event := &granaryv1.Event{Id: text, Grain: "note/" + key, Type: "Passed",
 		Time: timestamppb.New(time.Unix(1e9/60*60+60*minute, 0)), Payload: &granaryv1.Event_Protobuf{Protobuf: payload}}
-	c.retry(codes.OK, func() error {
-		_, err := granaryv1.NewEventServiceClient(c.conn).Ask(c.t.Context(), &granaryv1.AskRequest{Event: event})
+	c.Retry(codes.OK, func() error {
+		_, err := granaryv1.NewEventServiceClient(c.Conn).Ask(c.t.Context(), &granaryv1.AskRequest{Event: event})
 		return err
 	})
 }
@@ -42,41 +43,43 @@ func notesByMinute(table string) *sqlv1.ContinuousQuery {
 }
 
 func TestDeletedGrainsLeaveOpenWindows(t *testing.T) {
-	c := newDeleting(t, 1)
-	views := sqlv1.NewViewServiceClient(c.conn)
-	sources := map[string]string{"messages": "notes", "events": "note_events"}
-	for name, table := range sources {
-		_, err := views.CreateView(t.Context(), &sqlv1.CreateViewRequest{View: name, Start: &pb.Start{Beginning: true},
-			Query: notesByMinute(table)})
-		c.must(err)
-	}
-	await := func(done func(*sqlv1.Progress) bool) {
-		for name := range sources {
-			c.await("view "+name+" has advanced", func(*Node) bool {
-				res, err := views.GetView(t.Context(), &sqlv1.GetViewRequest{View: name})
-				return err == nil && done(res.View.Progress)
-			})
+	simtime.Test(t, func(t *testing.T) {
+		c := newDeleting(t, 1)
+		views := sqlv1.NewViewServiceClient(c.Conn)
+		sources := map[string]string{"messages": "notes", "events": "note_events"}
+		for name, table := range sources {
+			_, err := views.CreateView(t.Context(), &sqlv1.CreateViewRequest{View: name, Start: &pb.Start{Beginning: true},
+				Query: notesByMinute(table)})
+			c.must(err)
 		}
-	}
-	for _, key := range []string{"kept", "command", "turn"} {
-		c.writeAt(key, key, 0)
-	}
-	await(func(p *sqlv1.Progress) bool { return p.GetPending() == 3 })
-	c.delete("command")
-	c.writeAt("command", "reborn", 0)
-	c.writeAt("turn", "delete farewell", 0)
-	c.writeAt("turn", "again", 0)
-	c.delete("turn")
-	c.writeAt("kept", "closes the window", 1)
-	await(func(p *sqlv1.Progress) bool { return p.GetRows() > 0 && p.GetPending() == 1 })
-	for name, want := range map[string]string{"messages": "[delete farewell kept reborn]", "events": "[kept reborn]"} {
-		var got []string
-		c.await("the rows are published", func(*Node) bool {
-			got = c.selectTexts("SELECT CAST(data AS TEXT) ->> 'token' FROM " + name + " ORDER BY 1")
-			return len(got) > 0
-		})
-		c.expect(fmt.Sprint(got), want)
-	}
+		await := func(done func(*sqlv1.Progress) bool) {
+			for name := range sources {
+				c.await("view "+name+" has advanced", func(*Node) bool {
+					res, err := views.GetView(t.Context(), &sqlv1.GetViewRequest{View: name})
+					return err == nil && done(res.View.Progress)
+				})
+			}
+		}
+		for _, key := range []string{"kept", "command", "turn"} {
+			c.writeAt(key, key, 0)
+		}
+		await(func(p *sqlv1.Progress) bool { return p.GetPending() == 3 })
+		c.delete("command")
+		c.writeAt("command", "reborn", 0)
+		c.writeAt("turn", "delete farewell", 0)
+		c.writeAt("turn", "again", 0)
+		c.delete("turn")
+		c.writeAt("kept", "closes the window", 1)
+		await(func(p *sqlv1.Progress) bool { return p.GetRows() > 0 && p.GetPending() == 1 })
+		for name, want := range map[string]string{"messages": "[delete farewell kept reborn]", "events": "[kept reborn]"} {
+			var got []string
+			c.await("the rows are published", func(*Node) bool {
+				got = c.SelectTexts("SELECT CAST(data AS TEXT) ->> 'token' FROM " + name + " ORDER BY 1")
+				return len(got) > 0
+			})
+			c.Expect(fmt.Sprint(got), want)
+		}
+	})
 }
 
 // firstWindow returns the first result of [notesByMinute]. Once the query has read n rows, it waits for steps[n].
@@ -125,7 +128,7 @@ func TestLaggingQueryDropsDeletedGrains(t *testing.T) {
 		{"erased messages", "notes", (*retaining).compact, 1},
 		{"erased events", "note_events", (*retaining).compact, 1},
 	} {
-		t.Run(test.name, func(t *testing.T) {
+		simtime.Run(t, test.name, func(t *testing.T) {
 			c := newDeleting(t, 1)
 			c.writeAt("a", "kept", 0)
 			c.writeAt("b", "deleted", 0)
@@ -136,7 +139,7 @@ func TestLaggingQueryDropsDeletedGrains(t *testing.T) {
 				c.writeAt("b", "reborn", 0)
 				c.writeAt("a", "closes the window", 1)
 			}})
-			c.expect(fmt.Sprint(texts), "[kept reborn]")
+			c.Expect(fmt.Sprint(texts), "[kept reborn]")
 			if progress.Messages != 4 || progress.Pending != 1 || progress.Missed != test.missed {
 				t.Errorf("got %v, want 4 messages, 1 pending and %d missed", progress, test.missed)
 			}
@@ -146,21 +149,23 @@ func TestLaggingQueryDropsDeletedGrains(t *testing.T) {
 
 // Reading the open windows again would count the deleted row as missed.
 func TestErasureOfKnownDeletionsKeepsOpenWindows(t *testing.T) {
-	c := newDeleting(t, 1)
-	c.writeAt("early", "erased before the query", 0)
-	c.delete("early")
-	c.compact()
-	c.writeAt("a", "kept", 0)
-	c.writeAt("b", "deleted", 0)
-	texts, progress := c.firstWindow("notes", map[uint64]func(){
-		2: func() {
-			c.delete("b")
-			c.writeAt("b", "reborn", 0)
-		},
-		3: func() {
-			c.compact()
-			c.writeAt("a", "closes the window", 1)
-		},
+	simtime.Test(t, func(t *testing.T) {
+		c := newDeleting(t, 1)
+		c.writeAt("early", "erased before the query", 0)
+		c.delete("early")
+		c.compact()
+		c.writeAt("a", "kept", 0)
+		c.writeAt("b", "deleted", 0)
+		texts, progress := c.firstWindow("notes", map[uint64]func(){
+			2: func() {
+				c.delete("b")
+				c.writeAt("b", "reborn", 0)
+			},
+			3: func() {
+				c.compact()
+				c.writeAt("a", "closes the window", 1)
+			},
+		})
+		c.Expect(fmt.Sprint(texts, progress.Missed, progress.Gaps), "[kept reborn] 0 0")
 	})
-	c.expect(fmt.Sprint(texts, progress.Missed, progress.Gaps), "[kept reborn] 0 0")
 }

@@ -10,6 +10,8 @@ import (
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 	"github.com/granary-dev/granary/test/testkit"
+	"github.com/granary-dev/granary/test/testkit/simtime"
+	"github.com/granary-dev/granary/test/testkit/testdisk"
 )
 
 // newFullFollower returns a cluster that took more events than its first node had room for. Clients use that node.
@@ -21,7 +23,7 @@ func newFullFollower(t *testing.T) *filling {
 	c.backlog()
 	c.backlog()
 	c.write("late", keptText)
-	c.expect(c.state("late", 0, codes.OK), keptText)
+	c.Expect(c.state("late", 0, codes.OK), keptText)
 	c.awaitFree(volumeReserve * 3 / 8)
 	return c
 }
@@ -30,7 +32,7 @@ func newFullFollower(t *testing.T) *filling {
 func (c *filling) awaitFree(least int64) {
 	c.t.Helper()
 	testkit.SucceedsSoon(c.t, func() error {
-		if free := c.volumes[0].size.Load() - c.volumes[0].used(); free < least {
+		if free := c.volumes[0].Size.Load() - c.volumes[0].Used(); free < least {
 			return fmt.Errorf("the full follower has %d MiB free, want at least %d", free>>20, least>>20)
 		}
 		return nil
@@ -49,31 +51,31 @@ func (c *filling) awaitCaughtUp() {
 
 func TestFullFollowerKeepsItsReserve(t *testing.T) {
 	t.Parallel()
-	t.Run("catches up after a restart and with room", func(t *testing.T) {
+	simtime.Run(t, "catches up after a restart and with room", func(t *testing.T) {
 		c := newFullFollower(t)
 		c.leave(volumeReserve * 15 / 32)
 		c.awaitStatus(1, "fault tolerance: 0 nodes")
 		c.restart(0)
 		c.backlog()
 		c.awaitFree(volumeReserve / 4)
-		c.volumes[0].size.Store(0)
+		c.volumes[0].Size.Store(0)
 		c.awaitCaughtUp()
 		c.kill(1)
 		c.await("it completes the quorum", func(*Node) bool { return c.send("new", nil) == nil })
-		c.expect(c.state("late", 0, codes.OK), keptText)
+		c.Expect(c.state("late", 0, codes.OK), keptText)
 	})
-	t.Run("erases and compacts", func(t *testing.T) {
+	simtime.Run(t, "erases and compacts", func(t *testing.T) {
 		c := newFullFollower(t)
 		c.delete("deleted")
 		c.must(errorOf(c.DeleteSubscription(t.Context(), &pb.DeleteSubscriptionRequest{Subscription: "workers"})))
 		c.must(errorOf(c.DeleteTopic(t.Context(), &pb.DeleteTopicRequest{Topic: "jobs"})))
 		c.compact()
 		c.await("the deleted grain is erased", func(n *Node) bool {
-			found, err := filesWith(t.Context(), n.opts.DataDir, erasedText)
+			found, err := testdisk.FilesWith(t.Context(), n.opts.DataDir, erasedText)
 			return err == nil && len(found) == 0
 		})
 	})
-	t.Run("truncates its log without copying segments", func(t *testing.T) {
+	simtime.Run(t, "truncates its log without copying segments", func(t *testing.T) {
 		c := newFilling(t, 3, nil)
 		c.leave(volumeReserve * 11 / 32) // as after a large Raft snapshot
 		c.await("the full node leads nothing", func(*Node) bool { return c.procs[0].node.led() == 0 })
@@ -85,7 +87,7 @@ func TestFullFollowerKeepsItsReserve(t *testing.T) {
 			t.Errorf("the full follower copied %d segments", n)
 		}
 	})
-	t.Run("commits a deletion when a quorum needs it", func(t *testing.T) {
+	simtime.Run(t, "commits a deletion when a quorum needs it", func(t *testing.T) {
 		c := newFilling(t, 3, nil) // without a backlog, so that the follower has the room to catch up
 		c.write("deleted", erasedText)
 		c.leave(volumeReserve/2 - 4*jobSize)
@@ -93,15 +95,15 @@ func TestFullFollowerKeepsItsReserve(t *testing.T) {
 		c.write("late", keptText)
 		c.kill(1)
 		c.delete("deleted")
-		c.expect(c.state("deleted", 0, codes.OK), "")
+		c.Expect(c.state("deleted", 0, codes.OK), "")
 		c.awaitRefusal()
 
 		c.leave(volumeReserve / 16)
 		c.await("settings are refused too", func(*Node) bool {
-			err := errorOf(granaryv1.NewRetentionServiceClient(c.conn).SetPolicy(t.Context(),
+			err := errorOf(granaryv1.NewRetentionServiceClient(c.Conn).SetPolicy(t.Context(),
 				&granaryv1.SetPolicyRequest{Policy: &granaryv1.RetentionPolicy{Kind: "note"}}))
 			return err != nil && answer.FromStatus(err).Reason == answer.DiskFull
 		})
-		c.expect(c.state("late", 0, codes.OK), keptText)
+		c.Expect(c.state("late", 0, codes.OK), keptText)
 	})
 }

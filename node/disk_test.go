@@ -2,7 +2,6 @@ package node
 
 import (
 	"cmp"
-	"io/fs"
 	"log/slog"
 	"math/rand/v2"
 	"net/http"
@@ -27,49 +26,27 @@ import (
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/system/queue"
 	"github.com/granary-dev/granary/messaging/connector"
-	"github.com/granary-dev/granary/node/backup"
 	"github.com/granary-dev/granary/persistence/retention"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 	"github.com/granary-dev/granary/test/testkit"
+	"github.com/granary-dev/granary/test/testkit/simtime"
+	"github.com/granary-dev/granary/test/testkit/testclient"
+	"github.com/granary-dev/granary/test/testkit/testdisk"
 )
 
 const (
-	volumeReserve = 128 << 20
+	volumeReserve = testdisk.Reserve
 	jobs, jobSize = 64, 256 << 10
 )
-
-// volume is a disk that holds only a data directory, so its free space follows what the node writes and deletes.
-type volume struct {
-	vfs.FS
-	dir  string
-	size atomic.Int64 // 0 for plenty
-}
-
-func (v *volume) used() (bytes int64) {
-	_ = filepath.WalkDir(v.dir, func(_ string, d fs.DirEntry, err error) error {
-		if err == nil && !d.IsDir() {
-			if info, err := d.Info(); err == nil { // files come and go
-				bytes += info.Size()
-			}
-		}
-		return nil
-	})
-	return bytes
-}
-
-func (v *volume) GetDiskUsage(string) (vfs.DiskUsage, error) {
-	size := cmp.Or(v.size.Load(), 1<<40)
-	return vfs.DiskUsage{AvailBytes: uint64(max(size-v.used(), 0)), TotalBytes: uint64(size)}, nil
-}
 
 // filling is a cluster on volumes, with the until-acked topic "jobs" and its subscription "workers".
 type filling struct {
 	*retaining
 	pb.TopicServiceClient
 	pb.SubscriptionServiceClient
-	volumes []*volume
+	volumes []*testdisk.Volume
 }
 
 // oneFilling is held by the running cluster under the race detector. Its rewrites then need more than one CPU, so four
@@ -85,7 +62,7 @@ func newFilling(t *testing.T, nodes int, connectors *connector.Set) *filling {
 	kinds, err := grains.NewCatalog(append(queue.Kinds(), retainedKind.MustDefine(), retention.Kind.MustDefine())...)
 	c.must(err)
 	for _, dir := range c.dirs {
-		c.volumes = append(c.volumes, &volume{FS: vfs.Default, dir: dir})
+		c.volumes = append(c.volumes, &testdisk.Volume{FS: vfs.Default, Dir: dir})
 	}
 	c.shards = 2
 	c.tune = func(o *ProcessOptions) {
@@ -93,7 +70,7 @@ func newFilling(t *testing.T, nodes int, connectors *connector.Set) *filling {
 		// Only a full disk makes these short enough for a test.
 		o.Archive.SealAge, o.Archive.RewriteInterval, o.Archive.RetryInterval = time.Hour, hang, 100*time.Millisecond
 		for _, v := range c.volumes {
-			if v.dir == o.DataDir {
+			if v.Dir == o.DataDir {
 				o.FS = v
 			}
 		}
@@ -117,10 +94,11 @@ func newFilling(t *testing.T, nodes int, connectors *connector.Set) *filling {
 
 // connect dials the first node without a retry policy.
 func (c *filling) connect() {
-	conn, err := grpc.NewClient(c.procs[0].Addr(), grpc.WithTransportCredentials(insecure.NewCredentials()))
+	conn, err := grpc.NewClient(c.procs[0].Addr(), grpc.WithTransportCredentials(insecure.NewCredentials()),
+		testclient.Dialer)
 	c.must(err)
 	c.t.Cleanup(func() { _ = conn.Close() })
-	c.conn, c.TopicServiceClient = conn, pb.NewTopicServiceClient(conn)
+	c.Client, c.TopicServiceClient = testclient.Client{T: c.t, Conn: conn}, pb.NewTopicServiceClient(conn)
 	c.SubscriptionServiceClient = pb.NewSubscriptionServiceClient(conn)
 }
 
@@ -130,7 +108,7 @@ func (c *filling) subscribe(s *pb.Subscription) {
 	c.t.Helper()
 	s.Stream = cmp.Or(s.Stream, "jobs")
 	req := &pb.CreateSubscriptionRequest{Subscription: s, Start: &pb.Start{Beginning: true}}
-	c.retry(codes.OK, func() error { return errorOf(c.CreateSubscription(c.t.Context(), req)) })
+	c.Retry(codes.OK, func() error { return errorOf(c.CreateSubscription(c.t.Context(), req)) })
 }
 
 func (c *filling) send(key string, data []byte) error {
@@ -151,7 +129,7 @@ func (c *filling) backlog() {
 // shrink leaves nodes room for half of the backlog above their reserve, and waits until they have noticed.
 func (c *filling) shrink(nodes ...int) {
 	for _, i := range nodes {
-		c.volumes[i].size.Store(volumeReserve + jobs*jobSize/2)
+		c.volumes[i].Size.Store(volumeReserve + jobs*jobSize/2)
 		c.await("the disk is full", func(*Node) bool { return c.procs[i].node.store.Full() })
 	}
 }
@@ -171,7 +149,7 @@ func (c *filling) awaitRefusal(texts ...string) {
 
 // drain consumes the backlog and waits until every node has room again.
 func (c *filling) drain() {
-	consumer, seen := client.NewConsumer(c.conn, "workers", client.ConsumerOptions{GiveUp: hang}), map[string]bool{}
+	consumer, seen := client.NewConsumer(c.Conn, "workers", client.ConsumerOptions{GiveUp: hang}), map[string]bool{}
 	for end := time.Now().Add(hang); len(seen) < jobs; {
 		batch, err := consumer.Pull(c.t.Context(), client.PullOptions{Max: 8, Wait: time.Second})
 		c.must(err)
@@ -212,7 +190,7 @@ func (c *filling) restart(nodes ...int) {
 
 func TestFullDiskDrainsBacklog(t *testing.T) {
 	t.Parallel()
-	t.Run("standalone", func(t *testing.T) {
+	simtime.Run(t, "standalone", func(t *testing.T) {
 		c := newFilling(t, 1, nil)
 		c.backlog()
 		c.shrink(0)
@@ -220,7 +198,7 @@ func TestFullDiskDrainsBacklog(t *testing.T) {
 		c.awaitRefusal(c.dirs[0], "granary storage compact")
 		c.drain()
 	})
-	t.Run("all nodes", func(t *testing.T) {
+	simtime.Run(t, "all nodes", func(t *testing.T) {
 		c := newFilling(t, 3, nil)
 		c.backlog()
 		c.shrink(0, 1, 2)
@@ -228,7 +206,7 @@ func TestFullDiskDrainsBacklog(t *testing.T) {
 		c.awaitRefusal("granary storage compact")
 		c.drain()
 	})
-	t.Run("leader, then quorum", func(t *testing.T) {
+	simtime.Run(t, "leader, then quorum", func(t *testing.T) {
 		c := newFilling(t, 3, nil)
 		c.backlog()
 		leader := c.leader(1)
@@ -242,14 +220,14 @@ func TestFullDiskDrainsBacklog(t *testing.T) {
 		c.awaitRefusal("needs for a quorum")
 		c.drain()
 	})
-	t.Run("follower that needs a snapshot", func(t *testing.T) {
+	simtime.Run(t, "follower that needs a snapshot", func(t *testing.T) {
 		c := newFilling(t, 3, nil)
 		c.backlog()
 		c.compact()
 		c.shrink(2)
 		c.kill(2)
 		c.write("a", "missed")
-		c.volumes[1].size.Store(volumeReserve + jobs*jobSize/2)
+		c.volumes[1].Size.Store(volumeReserve + jobs*jobSize/2)
 		c.drain()
 		c.start(2)
 		c.await("the follower has room", func(n *Node) bool { return !n.store.Full() })
@@ -258,11 +236,12 @@ func TestFullDiskDrainsBacklog(t *testing.T) {
 
 // leave holds a node's free space at a value, apart from what it writes later.
 func (c *filling) leave(free int64) {
-	c.volumes[0].size.Store(c.volumes[0].used() + free)
+	c.volumes[0].Size.Store(c.volumes[0].Used() + free)
 	c.procs[0].node.checkSpace()
 }
 
 func TestFullDiskAdmitsWhatFreesSpace(t *testing.T) {
+	t.Parallel()
 	var pushed atomic.Int32
 	hook := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { pushed.Add(1) }))
 	defer hook.Close()
@@ -278,7 +257,7 @@ func TestFullDiskAdmitsWhatFreesSpace(t *testing.T) {
 		t.Fatal(err)
 	}
 	c, ctx := newFilling(t, 1, connectors), t.Context()
-	views, letters := sqlv1.NewViewServiceClient(c.conn), granaryv1.NewDeadLetterServiceClient(c.conn)
+	views, letters := sqlv1.NewViewServiceClient(c.Conn), granaryv1.NewDeadLetterServiceClient(c.Conn)
 	c.must(errorOf(views.CreateView(ctx,
 		&sqlv1.CreateViewRequest{View: "keys", Query: &sqlv1.ContinuousQuery{Sql: "SELECT key FROM jobs"}})))
 	c.must(c.send("a", []byte(`{"token":"x"}`)))
@@ -321,17 +300,16 @@ func TestFullDiskAdmitsWhatFreesSpace(t *testing.T) {
 	c.must(errorOf(views.DeleteView(ctx, &sqlv1.DeleteViewRequest{View: "keys"})))
 	c.must(errorOf(letters.Drop(ctx, &granaryv1.DropRequest{Grain: "note/failed", Seq: 1})))
 	c.must(errorOf(letters.Retry(ctx, &granaryv1.RetryRequest{Grain: "note/failed", Seq: 2})))
-	c.must(errorOf(granaryv1.NewRetentionServiceClient(c.conn).ResumeRetention(ctx, &granaryv1.ResumeRetentionRequest{})))
+	c.must(errorOf(granaryv1.NewRetentionServiceClient(c.Conn).ResumeRetention(ctx, &granaryv1.ResumeRetentionRequest{})))
 	c.delete("deleted")
 	c.compact()
-	if found := c.find(c.dirs[0], "secret"); len(found) > 0 {
+	if found := c.Find(c.dirs[0], "secret"); len(found) > 0 {
 		t.Errorf("the deleted grain is still in %v", found)
 	}
-	c.must(errorOf(newRepository(t).Create(ctx, backup.Cluster{Conn: c.conn, Timeout: hang, RetryFor: hang,
-		Dial: func(address string) (backup.Conn, error) { return client.Dial(address) }}, false)))
-	c.setPolicy(&retention.Policy{Kind: "note", IdleTtl: durationpb.New(time.Second)})
+	c.BackUp(testclient.NewRepository(t))
+	c.SetPolicy(&retention.Policy{Kind: "note", IdleTtl: durationpb.New(time.Second)})
 	c.await("the idle grain is deleted", func(*Node) bool { return c.history("idle") == "" })
-	c.setPolicy(&retention.Policy{Kind: "note"})
+	c.SetPolicy(&retention.Policy{Kind: "note"})
 
 	// Delivery to a kind adds events, so it waits, and its attempts do not count.
 	c.await("the kind's lease is released", func(*Node) bool {
@@ -347,15 +325,15 @@ func TestFullDiskAdmitsWhatFreesSpace(t *testing.T) {
 	wantErrorWith(t, errorOf(c.Nack(ctx, &pb.NackRequest{Subscription: "workers", Lease: 1, AckIds: []uint64{1}})),
 		"kept for deletions")
 	c.must(errorOf(c.DeleteSubscription(ctx, &pb.DeleteSubscriptionRequest{Subscription: "hook"})))
-	c.setPolicy(&retention.Policy{Kind: "note"})
+	c.SetPolicy(&retention.Policy{Kind: "note"})
 	c.delete("failed")
 
 	c.leave(volumeReserve / 4)
-	_, err = client.NewConsumer(c.conn, "workers", client.ConsumerOptions{GiveUp: 10 * time.Second}).
+	_, err = client.NewConsumer(c.Conn, "workers", client.ConsumerOptions{GiveUp: 10 * time.Second}).
 		Pull(ctx, client.PullOptions{})
 	if wantErrorWith(t, err, "too little of the reserve"); status.Code(err) != codes.ResourceExhausted {
 		t.Errorf("got %v", err)
 	}
-	c.volumes[0].size.Store(0)
+	c.volumes[0].Size.Store(0)
 	c.await("the kind has its messages", func(*Node) bool { return c.history("a") != "" && c.history("b") != "" })
 }

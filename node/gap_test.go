@@ -20,6 +20,9 @@ import (
 	messagingv1 "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	retentionv1 "github.com/granary-dev/granary/proto/granary/retention/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
+	"github.com/granary-dev/granary/test/testkit/simtime"
+	"github.com/granary-dev/granary/test/testkit/testclient"
+	"github.com/granary-dev/granary/test/testkit/testdisk"
 )
 
 const oneDay = 24 * time.Hour
@@ -53,7 +56,7 @@ func (c *aging) jump(d time.Duration) { c.skew.Add(int64(d)) }
 // pass lets time go by as if the cluster had been running.
 func (c *aging) pass(d time.Duration) {
 	c.jump(d)
-	c.resume()
+	c.Resume()
 }
 
 func (c *aging) restartAfter(d time.Duration) {
@@ -63,21 +66,10 @@ func (c *aging) restartAfter(d time.Duration) {
 	c.dial()
 }
 
-func (c *aging) resume() (ended *granaryv1.RetentionPause) {
-	c.t.Helper()
-	c.retry(codes.OK, func() error {
-		r, err := granaryv1.NewRetentionServiceClient(c.conn).ResumeRetention(c.t.Context(),
-			&granaryv1.ResumeRetentionRequest{})
-		ended = r.GetEnded()
-		return err
-	})
-	return ended
-}
-
 func (c *aging) paused() (paused bool) {
 	c.t.Helper()
-	c.retry(codes.OK, func() error {
-		r, err := granaryv1.NewRetentionServiceClient(c.conn).ListPolicies(c.t.Context(), &granaryv1.ListPoliciesRequest{})
+	c.Retry(codes.OK, func() error {
+		r, err := granaryv1.NewRetentionServiceClient(c.Conn).ListPolicies(c.t.Context(), &granaryv1.ListPoliciesRequest{})
 		paused = r.GetPause() != nil
 		return err
 	})
@@ -93,46 +85,20 @@ func (c *aging) awaitWarning(text string) {
 	})
 }
 
-func (c *aging) createTopic(topic *messagingv1.Topic) {
-	c.t.Helper()
-	_, err := messagingv1.NewTopicServiceClient(c.conn).CreateTopic(c.t.Context(),
-		&messagingv1.CreateTopicRequest{Topic: topic})
-	c.must(err)
-}
-
 func (c *aging) publishTo(topic string, messages ...*messagingv1.TopicMessage) {
 	c.t.Helper()
-	_, err := messagingv1.NewTopicServiceClient(c.conn).Publish(c.t.Context(),
+	_, err := messagingv1.NewTopicServiceClient(c.Conn).Publish(c.t.Context(),
 		&messagingv1.PublishRequest{Topic: topic, Messages: messages})
 	c.must(err)
-}
-
-// tail reads a stream from a position, or from the beginning.
-func (c *aging) tail(stream, from string) (messages, expired int, position string) {
-	c.t.Helper()
-	req := &granaryv1.SubscribeRequest{Source: &granaryv1.SubscribeRequest_Stream{Stream: stream}, UntilLive: true,
-		From: &granaryv1.SubscribeRequest_Start{Start: granaryv1.SubscribeStart_SUBSCRIBE_START_BEGINNING}}
-	if from != "" {
-		req.From = &granaryv1.SubscribeRequest_Position{Position: from}
-	}
-	call, err := granaryv1.NewStreamServiceClient(c.conn).Subscribe(c.t.Context(), req)
-	c.must(err)
-	for {
-		r, err := call.Recv()
-		c.must(err)
-		if messages, expired = messages+len(r.Items), expired+int(r.Expired); r.Live {
-			return messages, expired, r.Position
-		}
-	}
 }
 
 // fill stores something under each limit by age.
 func (c *aging) fill() {
 	month := durationpb.New(30 * oneDay)
-	c.setPolicy(&retention.Policy{Kind: "note", MaxAge: month, IdleTtl: month})
-	c.setPolicy(&retention.Policy{Stream: "notes", MaxAge: month})
-	c.createTopic(&messagingv1.Topic{Name: "orders", MaxAge: month})
-	c.createTopic(&messagingv1.Topic{Name: "prices", Retention: messagingv1.Retention_RETENTION_LATEST_PER_KEY})
+	c.SetPolicy(&retention.Policy{Kind: "note", MaxAge: month, IdleTtl: month})
+	c.SetPolicy(&retention.Policy{Stream: "notes", MaxAge: month})
+	c.CreateTopic(&messagingv1.Topic{Name: "orders", MaxAge: month})
+	c.CreateTopic(&messagingv1.Topic{Name: "prices", Retention: messagingv1.Retention_RETENTION_LATEST_PER_KEY})
 	c.write("old", "a", "b")
 	c.publishTo("orders", &messagingv1.TopicMessage{Key: "order"})
 	c.publishTo("prices", &messagingv1.TopicMessage{Key: "sku", Tombstone: true})
@@ -148,8 +114,8 @@ func (c *aging) remains() string {
 	c.t.Helper()
 	c.compact()
 	stream, _ := c.messages("", codes.OK)
-	orders, _, _ := c.tail("orders", "")
-	prices, _, _ := c.tail("prices", "")
+	orders, _, _ := c.Tail("orders", "")
+	prices, _, _ := c.Tail("prices", "")
 	return fmt.Sprintf("state %q, history %q, stream %q, orders %d, prices %d",
 		c.state("old", 0, codes.OK), c.history("old"), strings.Trim(stream, "x"), orders, prices)
 }
@@ -160,34 +126,34 @@ func TestGapPausesRetention(t *testing.T) {
 		"outage":     func(c *aging) { c.restartAfter(40 * oneDay) },
 		"clock jump": func(c *aging) { c.jump(40 * oneDay) },
 		"restore": func(c *aging) {
-			b, r := bank{three: c.three, conn: c.conn}, newRepository(c.t)
-			b.backUp(r)
-			c.dirs[0] = b.restore(r, backup.RestoreOptions{})
+			r := testclient.NewRepository(c.t)
+			c.BackUp(r)
+			c.dirs[0] = c.Restore(r, backup.RestoreOptions{})
 			c.restartAfter(40 * oneDay)
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
+		simtime.Run(t, name, func(t *testing.T) {
 			c := newAging(t, 1, retention.Kind.MustDefine())
 			c.fill()
 			gap(c)
 			c.write("new", "x")
-			c.expect(c.remains(), allFilled)
+			c.Expect(c.remains(), allFilled)
 			c.awaitWarning("40 days")
 
 			c.restartAfter(0)
 			c.write(erasedKey, "delete "+erasedText)
-			c.expect(c.remains(), allFilled)
+			c.Expect(c.remains(), allFilled)
 			c.await("a deleted grain is erased during the pause", func(*Node) bool {
-				found, err := filesWith(t.Context(), c.dirs[0], erasedText)
+				found, err := testdisk.FilesWith(t.Context(), c.dirs[0], erasedText)
 				return err == nil && len(found) == 0
 			})
 			c.awaitWarning("kind note, stream notes, topic orders and 1 more")
 
-			if c.resume() == nil || c.resume() != nil {
+			if c.Resume() == nil || c.Resume() != nil {
 				t.Error("only the first call should end a pause")
 			}
-			c.expect(c.remains(), allExpired)
-			c.expect(c.state("new", 0, codes.OK), "x")
+			c.Expect(c.remains(), allExpired)
+			c.Expect(c.state("new", 0, codes.OK), "x")
 			c.awaitWarning("")
 			c.stopAndVerify()
 		})
@@ -195,56 +161,62 @@ func TestGapPausesRetention(t *testing.T) {
 }
 
 func TestCorrectedClockEndsThePause(t *testing.T) {
-	c := newAging(t, 1, retention.Kind.MustDefine())
-	c.fill()
-	c.restartAfter(365 * oneDay)
-	c.write("new", "x") // journal time is now a year ahead
-	c.awaitWarning("365 days")
-	c.restartAfter(-365 * oneDay)
-	if c.paused() {
-		t.Error("the pause outlasts the wrong clock")
-	}
-	c.expect(c.remains(), allFilled)
+	simtime.Test(t, func(t *testing.T) {
+		c := newAging(t, 1, retention.Kind.MustDefine())
+		c.fill()
+		c.restartAfter(365 * oneDay)
+		c.write("new", "x") // journal time is now a year ahead
+		c.awaitWarning("365 days")
+		c.restartAfter(-365 * oneDay)
+		if c.paused() {
+			t.Error("the pause outlasts the wrong clock")
+		}
+		c.Expect(c.remains(), allFilled)
 
-	c.write("gone", "delete x")
-	c.pass(31 * oneDay)
-	c.await("erasure does not wait for the clock to reach journal time", func(n *Node) bool {
-		h, ok := n.engine.Get(1).History()
-		pending, err := n.store.Erasures(1, 10)
-		return ok && err == nil && h.ErasedThrough > 0 &&
-			!slices.ContainsFunc(pending, func(e retention.Erasure) bool { return e.Key == "gone" })
+		c.write("gone", "delete x")
+		c.pass(31 * oneDay)
+		c.await("erasure does not wait for the clock to reach journal time", func(n *Node) bool {
+			h, ok := n.engine.Get(1).History()
+			pending, err := n.store.Erasures(1, 10)
+			return ok && err == nil && h.ErasedThrough > 0 &&
+				!slices.ContainsFunc(pending, func(e retention.Erasure) bool { return e.Key == "gone" })
+		})
+		c.Expect(c.remains(), allExpired)
+		c.Expect(c.state("new", 0, codes.OK), "x")
 	})
-	c.expect(c.remains(), allExpired)
-	c.expect(c.state("new", 0, codes.OK), "x")
 }
 
 func TestRunningAndShortOutagesAreNoGap(t *testing.T) {
-	c := newAging(t, 1, retention.Kind.MustDefine())
-	c.write("1", "a")
-	c.setPolicy(&retention.Policy{Kind: "note", IdleTtl: durationpb.New(150 * time.Minute)})
-	for _, elapse := range []func(time.Duration){c.jump, c.restartAfter, c.jump} {
+	simtime.Test(t, func(t *testing.T) {
+		c := newAging(t, 1, retention.Kind.MustDefine())
+		c.write("1", "a")
+		c.SetPolicy(&retention.Policy{Kind: "note", IdleTtl: durationpb.New(150 * time.Minute)})
+		for _, elapse := range []func(time.Duration){c.jump, c.restartAfter, c.jump} {
+			c.compact()
+			c.Expect(c.state("1", 0, codes.OK), "a")
+			elapse(time.Hour)
+			c.await("the time is confirmed", func(n *Node) bool {
+				r, err := expiry.Registry(t.Context(), shardcall.Caller{Router: n.Router()}, n.opts.Catalog)
+				return err == nil && c.now().Sub(time.UnixMicro(r.Confirmed)) < retention.ConfirmInterval
+			})
+		}
 		c.compact()
-		c.expect(c.state("1", 0, codes.OK), "a")
-		elapse(time.Hour)
-		c.await("the time is confirmed", func(n *Node) bool {
-			r, err := expiry.Registry(t.Context(), shardcall.Caller{Router: n.Router()}, n.opts.Catalog)
-			return err == nil && c.now().Sub(time.UnixMicro(r.Confirmed)) < retention.ConfirmInterval
-		})
-	}
-	c.compact()
-	c.expect(c.state("1", 0, codes.OK), "")
+		c.Expect(c.state("1", 0, codes.OK), "")
+	})
 }
 
 func TestGapWithoutLimitsByAge(t *testing.T) {
-	c := newAging(t, 1, retention.Kind.MustDefine())
-	idle := &retention.Policy{Kind: "note", IdleTtl: durationpb.New(oneDay)}
-	c.setPolicy(idle)
-	c.setPolicy(&retention.Policy{Kind: "note", LatestPerKey: true})
-	c.restartAfter(40 * oneDay)
-	before := c.paused()
-	if c.setPolicy(idle); before || c.paused() {
-		t.Errorf("paused before the limit was set: %t; afterwards: %t", before, c.paused())
-	}
+	simtime.Test(t, func(t *testing.T) {
+		c := newAging(t, 1, retention.Kind.MustDefine())
+		idle := &retention.Policy{Kind: "note", IdleTtl: durationpb.New(oneDay)}
+		c.SetPolicy(idle)
+		c.SetPolicy(&retention.Policy{Kind: "note", LatestPerKey: true})
+		c.restartAfter(40 * oneDay)
+		before := c.paused()
+		if c.SetPolicy(idle); before || c.paused() {
+			t.Errorf("paused before the limit was set: %t; afterwards: %t", before, c.paused())
+		}
+	})
 }
 
 func TestGapBeforeAnUpgrade(t *testing.T) {
@@ -256,7 +228,7 @@ func TestGapBeforeAnUpgrade(t *testing.T) {
 	current := retention.Kind
 	current.Earlier = []grains.Logic[*retentionv1.Registry]{{Version: 1, Handlers: released.Handlers}}
 	for _, outage := range []time.Duration{time.Minute, 40 * oneDay} {
-		t.Run(outage.String(), func(t *testing.T) {
+		simtime.Run(t, outage.String(), func(t *testing.T) {
 			c := newAging(t, 1, released.MustDefine())
 			c.fill()
 			c.jump(oneDay) // the policies are old, but the journal is not
@@ -273,31 +245,33 @@ func TestGapBeforeAnUpgrade(t *testing.T) {
 				t.Errorf("paused: %t", c.paused())
 			}
 			c.compact()
-			c.expect(c.state("old", 0, codes.OK), "ab")
+			c.Expect(c.state("old", 0, codes.OK), "ab")
 			c.stopAndVerify()
 		})
 	}
 }
 
 func TestPauseSurvivesFailover(t *testing.T) {
-	c := newAging(t, 3, retention.Kind.MustDefine())
-	c.settled(3)
-	c.fill()
-	c.jump(40 * oneDay)
-	c.awaitWarning("40 days")
-	leader := c.leader(1)
-	c.kill(leader)
-	c.await("another node leads", func(*Node) bool {
-		return slices.ContainsFunc(c.procs, func(p *Process) bool {
-			return p != nil && p.node.engine.Get(1).Status().Leading
+	simtime.Test(t, func(t *testing.T) {
+		c := newAging(t, 3, retention.Kind.MustDefine())
+		c.settled(3)
+		c.fill()
+		c.jump(40 * oneDay)
+		c.awaitWarning("40 days")
+		leader := c.leader(1)
+		c.kill(leader)
+		c.await("another node leads", func(*Node) bool {
+			return slices.ContainsFunc(c.procs, func(p *Process) bool {
+				return p != nil && p.node.engine.Get(1).Status().Leading
+			})
 		})
+		c.start(leader)
+		c.settled(3)
+		c.dial()
+		c.Expect(c.remains(), allFilled)
+		c.awaitWarning("40 days")
+		c.Resume()
+		c.compact()
+		c.Expect(c.state("old", 0, codes.OK), "")
 	})
-	c.start(leader)
-	c.settled(3)
-	c.dial()
-	c.expect(c.remains(), allFilled)
-	c.awaitWarning("40 days")
-	c.resume()
-	c.compact()
-	c.expect(c.state("old", 0, codes.OK), "")
 }

@@ -6,17 +6,18 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/granary-dev/granary/client"
 	"github.com/granary-dev/granary/cluster/placement"
 	"github.com/granary-dev/granary/cluster/replication/multiraft"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 	"github.com/granary-dev/granary/test/testkit"
+	"github.com/granary-dev/granary/test/testkit/simtime"
+	"github.com/granary-dev/granary/test/testkit/testclient"
 )
 
 // called is how many events the grains of callers have taken, read by one node.
 func (c *three) called(by, callers int) (events int64) {
 	c.t.Helper()
-	conn, err := client.Dial(c.procs[by].Addr())
+	conn, err := testclient.Dial(c.procs[by].Addr())
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -34,7 +35,7 @@ func (c *three) called(by, callers int) (events int64) {
 // status is what a node answers to the question how the cluster is.
 func (c *three) status(by int) *granaryv1.StatusResponse {
 	c.t.Helper()
-	conn, err := client.Dial(c.procs[by].Addr())
+	conn, err := testclient.Dial(c.procs[by].Addr())
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -117,58 +118,60 @@ func TestOneBecomesThree(t *testing.T) {
 
 // A learner holds no election, so it never forgets its leader.
 func TestDeadVoterOfTwoLeadsNothing(t *testing.T) {
-	t.Parallel()
-	c := founded(t, 2)
-	c.start(1)
-	c.told(0, "healthy: 2 nodes", "with 1 voter and 1 learner each")
-	leader, _, _ := c.procs[0].node.dir.LeaderTerm(1)
-	victim := int(leader - 1)
-	c.kill(victim)
-	c.told(0, "is down")
-	s := c.status(1 - victim)
-	if s.GetShardsLed() == s.GetShards() || !strings.Contains(s.GetSentence(), "unavailable until a majority") {
-		t.Errorf("%d shards have a leader: %s", s.GetShardsLed(), s.GetSentence())
-	}
+	simtime.Test(t, func(t *testing.T) {
+		c := founded(t, 2)
+		c.start(1)
+		c.told(0, "healthy: 2 nodes", "with 1 voter and 1 learner each")
+		leader, _, _ := c.procs[0].node.dir.LeaderTerm(1)
+		victim := int(leader - 1)
+		c.kill(victim)
+		c.told(0, "is down")
+		s := c.status(1 - victim)
+		if s.GetShardsLed() == s.GetShards() || !strings.Contains(s.GetSentence(), "unavailable until a majority") {
+			t.Errorf("%d shards have a leader: %s", s.GetShardsLed(), s.GetSentence())
+		}
+	})
 }
 
 // TestWipedFolder: a node whose folder is lost comes back under its name as another node, once the others hold the old one
 // dead. It is given all that it had, and the old one votes nowhere any more.
 func TestWipedFolder(t *testing.T) {
-	t.Parallel()
-	c := newThree(t, 3, 2)
-	c.start(0, 1, 2)
-	c.settled(3)
-	c.count(0, 0, 200)
-	const lost = 1
-	old := c.procs[lost].node.engine.Node
-	c.kill(lost)
-	c.dirs[lost] = t.TempDir()
-	c.start(lost)
-	now := c.procs[lost].node.engine.Node
-	if now != 4 {
-		t.Errorf("it is node %d, and the next that was free is 4", now)
-	}
-	c.settled(3)
-	c.await("the old node is replaced, and votes nowhere", func(n *Node) bool {
-		if m := n.dir.Placement().Node(old); m.Member() || m.ReplacedBy != now {
-			return false
+	simtime.Test(t, func(t *testing.T) {
+		c := newThree(t, 3, 2)
+		c.start(0, 1, 2)
+		c.settled(3)
+		c.count(0, 0, 200)
+		const lost = 1
+		old := c.procs[lost].node.engine.Node
+		c.kill(lost)
+		c.dirs[lost] = t.TempDir()
+		c.start(lost)
+		now := c.procs[lost].node.engine.Node
+		if now != 4 {
+			t.Errorf("it is node %d, and the next that was free is 4", now)
 		}
-		for _, l := range n.dir.Groups().Led {
-			if multiraft.ReplicaOn(l.Conf, old) != 0 {
+		c.settled(3)
+		c.await("the old node is replaced, and votes nowhere", func(n *Node) bool {
+			if m := n.dir.Placement().Node(old); m.Member() || m.ReplacedBy != now {
 				return false
 			}
+			for _, l := range n.dir.Groups().Led {
+				if multiraft.ReplicaOn(l.Conf, old) != 0 {
+					return false
+				}
+			}
+			return true
+		})
+		for shard := range uint64(2) {
+			if held := c.replica(lost, shard+1); placement.NodeOf(held) != now {
+				t.Errorf("shard %d: the node holds %s", shard+1, multiraft.ReplicaName(held))
+			}
 		}
-		return true
+		c.kill(0) // so that the new replica is needed
+		c.count(lost, 200, 50)
+		if got := c.total(lost); got != 250 {
+			t.Errorf("%d events are known, 250 were acknowledged", got)
+		}
+		c.told(0, "degraded", "is down", "fault tolerance: 0 nodes")
 	})
-	for shard := range uint64(2) {
-		if held := c.replica(lost, shard+1); placement.NodeOf(held) != now {
-			t.Errorf("shard %d: the node holds %s", shard+1, multiraft.ReplicaName(held))
-		}
-	}
-	c.kill(0) // so that the new replica is needed
-	c.count(lost, 200, 50)
-	if got := c.total(lost); got != 250 {
-		t.Errorf("%d events are known, 250 were acknowledged", got)
-	}
-	c.told(0, "degraded", "is down", "fault tolerance: 0 nodes")
 }

@@ -21,6 +21,7 @@ import (
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 	"github.com/granary-dev/granary/test/testkit"
+	"github.com/granary-dev/granary/test/testkit/testclient"
 )
 
 // TestMovingLeads: what a planned or an unplanned change of leaders must not do, on one cluster.
@@ -60,7 +61,7 @@ func sendsThatCannotLeaveComeSoon(t *testing.T, c *three) {
 		_, b = c.follower(shard)
 	}
 	n := c.procs[a].node
-	conn, err := client.Dial(c.procs[a].Addr())
+	conn, err := testclient.Dial(c.procs[a].Addr())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -85,7 +86,7 @@ func sendsFollowTheLeader(t *testing.T, c *three) {
 	follower, leader := c.follower(shard)
 	n := c.procs[follower].node
 	key := keyOn(n, "probe", shard)
-	conn, err := client.Dial(c.procs[leader].Addr())
+	conn, err := testclient.Dial(c.procs[leader].Addr())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -252,7 +253,7 @@ func handOverHoldsNothingUp(t *testing.T, c *three) {
 	handed := make(chan bool)
 	go func() { handed <- n.transfer(t.Context(), shard, replication.ReplicaID(9, 0)) }()
 	testkit.Eventually(t, "the shard pauses", func() bool { return r.Status().Paused })
-	conn, err := client.Dial(c.procs[0].Addr())
+	conn, err := testclient.Dial(c.procs[0].Addr())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -3,6 +3,8 @@ package node
 import (
 	"fmt"
 	"testing"
+
+	"github.com/granary-dev/granary/test/testkit/simtime"
 )
 
 // TestHealthyMeansOneMayBeLost: as soon as all nodes of a new cluster say that it is healthy, any one of them may be lost with
@@ -10,8 +12,7 @@ import (
 func TestHealthyMeansOneMayBeLost(t *testing.T) {
 	t.Parallel()
 	for lost := range 3 {
-		t.Run(fmt.Sprint("n", lost+1), func(t *testing.T) {
-			t.Parallel()
+		simtime.Run(t, fmt.Sprint("n", lost+1), func(t *testing.T) {
 			c := newThree(t, 3, 8)
 			c.start(0, 1, 2)
 			c.await("it is healthy", func(n *Node) bool {

@@ -25,6 +25,8 @@ import (
 	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 	"github.com/granary-dev/granary/test/testkit"
+	"github.com/granary-dev/granary/test/testkit/sample"
+	"github.com/granary-dev/granary/test/testkit/simtime"
 )
 
 // blocking is a cluster with a fraud policy and an app's lists. Each shard has one replica, so it has no leader while
@@ -32,7 +34,6 @@ import (
 type blocking struct{ *three }
 
 func newBlocking(t *testing.T) blocking {
-	t.Parallel()
 	c := blocking{newThree(t, 3, 8)}
 	kinds, err := grains.NewCatalog(slices.Concat(catalog.Builtin().Kinds(), kinds.All())...)
 	c.must(err)
@@ -41,12 +42,12 @@ func newBlocking(t *testing.T) blocking {
 	c.await("the shards are spread", leadsItsShare)
 	ctx, conn := t.Context(), dialProcess(t, c.procs[0])
 	api := appv1.NewAppServiceClient(conn)
-	block := &appv1.ChangeListsRequest{App: "pay", Name: "ip", Keys: []string{network(3)},
+	block := &appv1.ChangeListsRequest{App: "pay", Name: "ip", Keys: []string{sample.Network(3)},
 		Action: appv1.ListAction_LIST_ACTION_BLOCK}
 	policy := &fraudv1.Policy{BlockedMerchants: []string{"crook"}}
 	for _, step := range []func() error{
-		func() error { return errorOf(api.ApplyApp(ctx, &appv1.ApplyAppRequest{Source: listingSource})) },
-		func() error { return errorOf(client.ReplaceList(ctx, conn, "pay", "places", placesAbroad(0))) },
+		func() error { return errorOf(api.ApplyApp(ctx, &appv1.ApplyAppRequest{Source: sample.ListingApp})) },
+		func() error { return errorOf(client.ReplaceList(ctx, conn, "pay", "places", sample.PlacesAbroad(0))) },
 		func() error { return errorOf(api.ChangeLists(ctx, block)) },
 		func() error { return errorOf(client.Ask(ctx, conn, fraud.PolicyGrain, policy, nil)) },
 	} {
@@ -145,7 +146,7 @@ func isReady(n *Node) bool { return n.Ready() == nil }
 func TestReadyNodeAppliesBlocksWithoutTheirShard(t *testing.T) {
 	t.Parallel()
 	for _, grain := range []grains.Ref{scorerGrain, listsGrain, {Kind: app.RegistryKind, Key: "pay"}} {
-		t.Run(grain.Kind, func(t *testing.T) {
+		simtime.Run(t, grain.Kind, func(t *testing.T) {
 			c := newBlocking(t)
 			holder := c.holder(grain)
 			restarted, idle := (holder+1)%3, (holder+2)%3
@@ -164,7 +165,7 @@ func TestReadyNodeAppliesBlocksWithoutTheirShard(t *testing.T) {
 func TestNodeThatCannotLoadBlocksRefusesToDecide(t *testing.T) {
 	t.Parallel()
 	for decision, grain := range []grains.Ref{scorerGrain, listsGrain} {
-		t.Run(grain.Kind, func(t *testing.T) {
+		simtime.Run(t, grain.Kind, func(t *testing.T) {
 			c := newBlocking(t)
 			holder := c.holder(grain)
 			node := (holder + 1) % 3

@@ -16,6 +16,8 @@ import (
 	"github.com/granary-dev/granary/persistence"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 	"github.com/granary-dev/granary/test/testkit"
+	"github.com/granary-dev/granary/test/testkit/simtime"
+	"github.com/granary-dev/granary/test/testkit/testclient"
 	"github.com/granary-dev/granary/test/testkit/testkind"
 )
 
@@ -54,8 +56,7 @@ func newDeployRig(t *testing.T, nodes int) *deployRig {
 // eachSingleNode runs a test on a standalone node and on a cluster of one.
 func eachSingleNode(t *testing.T, test func(t *testing.T, r *deployRig)) {
 	for name, standalone := range map[string]bool{"standalone": true, "member": false} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		simtime.Run(t, name, func(t *testing.T) {
 			r := newDeployRig(t, 1)
 			r.standalone = standalone
 			test(t, r)
@@ -215,76 +216,78 @@ func TestRetypedFieldStopsTheStart(t *testing.T) {
 
 // TestRetypedFieldWithoutARecordSuspends stands for a directory or a backup of 0.7.0.
 func TestRetypedFieldWithoutARecordSuspends(t *testing.T) {
-	t.Parallel()
-	r := newDeployRig(t, 1)
-	r.standalone = true
-	r.deploy(plainPurse, 0)
-	r.fill(0, "a")
-	r.must(r.procs[0].node.store.SetKinds(nil))
-	r.stop(0)
-	r.deploy("Purse { double cents 1 } Deposit { int64 cents 1 }", 0)
-	_, err := r.balance(0, 0)
-	says(t, fmt.Sprint(err), "is suspended", "field 1 (cents) of shop.Purse has type double", "repair the grain")
-	r.awaitStatus(0, "suspended (see granary grain suspended)")
-	for i := range purses {
-		_, err := granaryv1.NewRepairServiceClient(dialProcess(t, r.procs[0])).Repair(t.Context(),
-			&granaryv1.RepairRequest{Grain: fmt.Sprint("purse/", i)})
-		if err != nil {
-			t.Fatal(err)
+	simtime.Test(t, func(t *testing.T) {
+		r := newDeployRig(t, 1)
+		r.standalone = true
+		r.deploy(plainPurse, 0)
+		r.fill(0, "a")
+		r.must(r.procs[0].node.store.SetKinds(nil))
+		r.stop(0)
+		r.deploy("Purse { double cents 1 } Deposit { int64 cents 1 }", 0)
+		_, err := r.balance(0, 0)
+		says(t, fmt.Sprint(err), "is suspended", "field 1 (cents) of shop.Purse has type double", "repair the grain")
+		r.awaitStatus(0, "suspended (see granary grain suspended)")
+		for i := range purses {
+			_, err := granaryv1.NewRepairServiceClient(dialProcess(t, r.procs[0])).Repair(t.Context(),
+				&granaryv1.RepairRequest{Grain: fmt.Sprint("purse/", i)})
+			if err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	r.awaitBalances(0, "100")
+		r.awaitBalances(0, "100")
+	})
 }
 
 func TestRestoredNodeChecksItsKinds(t *testing.T) {
-	t.Parallel()
-	r := newDeployRig(t, 1)
-	r.deploy(plainPurse, 0)
-	r.fill(0, "a")
-	b, repository := r.bank(), newRepository(t)
-	b.backUp(repository)
-	recorded := b.restore(repository, backup.RestoreOptions{})
-	r.kill(0)
-	r.dirs[0] = recorded
-	says(t, r.refused("Purse { sint64 cents 1 } Deposit { int64 cents 1 }", 0), "was stored as int64")
-	r.deploy(noPurse, 0)
-	r.awaitStatus(0, `lacks the kind "purse"`)
+	simtime.Test(t, func(t *testing.T) {
+		r := newDeployRig(t, 1)
+		r.deploy(plainPurse, 0)
+		r.fill(0, "a")
+		b, repository := r.bank(), testclient.NewRepository(t)
+		b.BackUp(repository)
+		recorded := b.Restore(repository, backup.RestoreOptions{})
+		r.kill(0)
+		r.dirs[0] = recorded
+		says(t, r.refused("Purse { sint64 cents 1 } Deposit { int64 cents 1 }", 0), "was stored as int64")
+		r.deploy(noPurse, 0)
+		r.awaitStatus(0, `lacks the kind "purse"`)
 
-	r.standalone, r.dirs[0] = true, t.TempDir()
-	r.deploy(plainPurse, 0)
-	r.fill(0, "a")
-	r.must(r.procs[0].node.store.SetKinds(nil)) // as in 0.7.0
-	b, repository = r.bank(), newRepository(t)
-	b.backUp(repository)
-	r.dirs[0] = b.restore(repository, backup.RestoreOptions{})
-	r.deploy(noPurse, 0)
-	r.awaitStatus(0, `lacks the kind "purse"`)
-	r.deploy(plainPurse, 0)
-	r.awaitBalances(0, "100")
+		r.standalone, r.dirs[0] = true, t.TempDir()
+		r.deploy(plainPurse, 0)
+		r.fill(0, "a")
+		r.must(r.procs[0].node.store.SetKinds(nil)) // as in 0.7.0
+		b, repository = r.bank(), testclient.NewRepository(t)
+		b.BackUp(repository)
+		r.dirs[0] = b.Restore(repository, backup.RestoreOptions{})
+		r.deploy(noPurse, 0)
+		r.awaitStatus(0, `lacks the kind "purse"`)
+		r.deploy(plainPurse, 0)
+		r.awaitBalances(0, "100")
+	})
 }
 
 func TestNewMemberWithARetypedFieldDoesNotServe(t *testing.T) {
-	t.Parallel()
-	r := newDeployRig(t, 3)
-	r.deploy(plainPurse, 0, 1, 2)
-	r.fill(0, "a")
-	r.kill(2)
-	r.dirs[2] = t.TempDir()
-	r.build("Purse { sint64 cents 1 } Deposit { int64 cents 1 }")
-	p, err := Serve(t.Context(), r.options(2))
-	if r.procs[2] = p; err == nil { // it had no current table in time
-		err = <-p.node.Failed()
-	}
-	says(t, err.Error(), "was stored as int64, but is sint64")
-	r.deploy(plainPurse, 2)
-	r.awaitBalances(2, "100")
+	simtime.Test(t, func(t *testing.T) {
+		r := newDeployRig(t, 3)
+		r.deploy(plainPurse, 0, 1, 2)
+		r.fill(0, "a")
+		r.kill(2)
+		r.dirs[2] = t.TempDir()
+		r.build("Purse { sint64 cents 1 } Deposit { int64 cents 1 }")
+		p, err := Serve(t.Context(), r.options(2))
+		if r.procs[2] = p; err == nil { // it had no current table in time
+			err = <-p.node.Failed()
+		}
+		says(t, err.Error(), "was stored as int64, but is sint64")
+		r.deploy(plainPurse, 2)
+		r.awaitBalances(2, "100")
+	})
 }
 
 func TestNewFieldWaitsForEveryNode(t *testing.T) {
 	t.Parallel()
 	for name, held := range map[string]bool{"rolling": false, "held": true} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		simtime.Run(t, name, func(t *testing.T) {
 			r := newDeployRig(t, 3)
 			r.deploy(plainPurse, 0, 1, 2)
 			if held {
@@ -365,29 +368,30 @@ func TestHeldNewFieldOnASingleNode(t *testing.T) {
 }
 
 func TestMemberWithoutAKindDoesNotLead(t *testing.T) {
-	t.Parallel()
-	r := newDeployRig(t, 3)
-	r.shards = 4
-	r.deploy(plainPurse, 0, 1, 2)
-	r.deploy(noPurse, 2) // before any grain exists
-	const lacks = `(n3) is unfit to lead: this binary lacks the kind "purse"`
-	r.awaitStatus(0, lacks)
-	r.fill(0, "a")
-	r.stop(2)
-	r.deploy(noPurse, 2)
-	says(t, fmt.Sprint(r.procs[2].node.Ready()), `lacks the kind "purse"`)
-	r.fill(0, "b")
-	r.awaitBalances(1, "200")
-	r.awaitStatus(0, lacks)
-	for _, st := range r.procs[2].node.engine.Statuses() {
-		if st.Leading {
-			t.Errorf("the node leads: %+v", st)
+	simtime.Test(t, func(t *testing.T) {
+		r := newDeployRig(t, 3)
+		r.shards = 4
+		r.deploy(plainPurse, 0, 1, 2)
+		r.deploy(noPurse, 2) // before any grain exists
+		const lacks = `(n3) is unfit to lead: this binary lacks the kind "purse"`
+		r.awaitStatus(0, lacks)
+		r.fill(0, "a")
+		r.stop(2)
+		r.deploy(noPurse, 2)
+		says(t, fmt.Sprint(r.procs[2].node.Ready()), `lacks the kind "purse"`)
+		r.fill(0, "b")
+		r.awaitBalances(1, "200")
+		r.awaitStatus(0, lacks)
+		for _, st := range r.procs[2].node.engine.Statuses() {
+			if st.Leading {
+				t.Errorf("the node leads: %+v", st)
+			}
 		}
-	}
 
-	r.retired = []string{"purse"}
-	r.deploy(noPurse, 2)
-	r.awaitStatus(0, "healthy")
+		r.retired = []string{"purse"}
+		r.deploy(noPurse, 2)
+		r.awaitStatus(0, "healthy")
+	})
 }
 
 func TestSingleNodeWithoutAKindDestroysNothing(t *testing.T) {
@@ -437,20 +441,21 @@ func TestMissingKindIsFoundAfterACrash(t *testing.T) {
 }
 
 func TestMissingKindInADirectoryWithoutARecord(t *testing.T) {
-	t.Parallel()
-	for want, active := range map[string]map[string]uint32{
-		"healthy":                {"relay": 1}, // an earlier release has retired it
-		`lacks the kind "purse"`: {"relay": 1, "purse": 1},
-	} {
-		r := newDeployRig(t, 1)
-		r.standalone = true
-		r.deploy(plainPurse, 0)
-		r.fill(0, "a")
-		store := r.procs[0].node.store
-		if store.SetKinds(nil) != nil || store.SetActiveVersions(persistence.Versions{Cluster: 7, Kinds: active}) != nil {
-			t.Fatal("cannot make it a directory of 0.7.0")
+	simtime.Test(t, func(t *testing.T) {
+		for want, active := range map[string]map[string]uint32{
+			"healthy":                {"relay": 1}, // an earlier release has retired it
+			`lacks the kind "purse"`: {"relay": 1, "purse": 1},
+		} {
+			r := newDeployRig(t, 1)
+			r.standalone = true
+			r.deploy(plainPurse, 0)
+			r.fill(0, "a")
+			store := r.procs[0].node.store
+			if store.SetKinds(nil) != nil || store.SetActiveVersions(persistence.Versions{Cluster: 7, Kinds: active}) != nil {
+				t.Fatal("cannot make it a directory of 0.7.0")
+			}
+			r.deploy(noPurse, 0)
+			r.awaitStatus(0, want)
 		}
-		r.deploy(noPurse, 0)
-		r.awaitStatus(0, want)
-	}
+	})
 }

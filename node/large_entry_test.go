@@ -13,10 +13,10 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
-	"github.com/granary-dev/granary/client"
 	"github.com/granary-dev/granary/grains"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
+	"github.com/granary-dev/granary/test/testkit/testclient"
 )
 
 var largeEntryMiB = flag.Uint64("large-entry-mib", 17, "state size in TestLargeEntries, up to 256")
@@ -44,7 +44,7 @@ func TestLargeEntries(t *testing.T) {
 	c.settled(3)
 	follower, leader := c.follower(1)
 	other := c.procs[3-follower-leader]
-	conn, err := client.Dial(other.Addr())
+	conn, err := testclient.Dial(other.Addr())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -24,6 +24,7 @@ import (
 	"github.com/granary-dev/granary/grains/catalog"
 	"github.com/granary-dev/granary/node"
 	"github.com/granary-dev/granary/test/testkit"
+	"github.com/granary-dev/granary/test/testkit/simtime"
 	"github.com/granary-dev/granary/test/testkit/testnode"
 )
 
@@ -499,19 +500,20 @@ func (u *usage) GetDiskUsage(string) (vfs.DiskUsage, error) {
 
 // TestDiskFull: below the reserve events are refused and reads go on; when there is room again, so do events.
 func TestDiskFull(t *testing.T) {
-	t.Parallel()
-	fs := &usage{FS: vfs.NewMem()}
-	fs.free.Store(1<<30 - 1)
-	n := testnode.Start(t, node.Options{Shards: 4, FS: fs, ReserveBytes: 1 << 30})
-	defer n.Close()
-	if _, err := hand(n, true, charge(t, "a", "tx", "m", 1)); !errors.Is(err, routing.ErrDiskFull) {
-		t.Errorf("%v", err)
-	}
-	get(t, n, "account", "a")
-	fs.free.Store(1 << 30)
-	testkit.SucceedsSoon(t, func() error {
-		_, err := hand(n, true, charge(t, "a", "tx", "m", 1))
-		return err
+	simtime.Test(t, func(t *testing.T) {
+		fs := &usage{FS: vfs.NewMem()}
+		fs.free.Store(1<<30 - 1)
+		n := testnode.Start(t, node.Options{Shards: 4, FS: fs, ReserveBytes: 1 << 30})
+		defer n.Close()
+		if _, err := hand(n, true, charge(t, "a", "tx", "m", 1)); !errors.Is(err, routing.ErrDiskFull) {
+			t.Errorf("%v", err)
+		}
+		get(t, n, "account", "a")
+		fs.free.Store(1 << 30)
+		testkit.SucceedsSoon(t, func() error {
+			_, err := hand(n, true, charge(t, "a", "tx", "m", 1))
+			return err
+		})
 	})
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/granary-dev/granary/node"
 	"github.com/granary-dev/granary/persistence/verify"
 	"github.com/granary-dev/granary/test/testkit"
+	"github.com/granary-dev/granary/test/testkit/simtime"
 	"github.com/granary-dev/granary/test/testkit/testnode"
 )
 
@@ -149,75 +150,79 @@ func (p *trap) keyOn(n *node.Node, shard uint64, more string) string {
 // batch and in the shard is folded once, other shards do not notice, and what the handler does when it returns after all
 // reaches nobody.
 func TestHangingTurn(t *testing.T) {
-	p := newTrap(t)
-	fs := vfs.NewMem()
-	var log bytes.Buffer
-	n := p.start(t, fs, &log)
-	a, b, c := p.keyOn(n, 1, "a"), p.keyOn(n, 1, "b"), p.keyOn(n, 2, "c")
-	for range 3 {
-		batch(t, n, nil, p.event(a, "", "add"), p.event(b, "", "add")).wait(t)
-	}
-	hang := batch(t, n, nil, p.event(a, "", "add"), p.event(a, "", "hang"), p.event(b, "", "add"), p.event(a, "", "reject"))
-	p.hangs(t)
-	behind := batch(t, n, nil, p.event(b, "x", "add"))
-	if p.value(t, n, c) != 0 { // while the other shard hangs
-		t.Error("a grain that never had an event has a value")
-	}
-	read := make(chan int64)
-	go func() { read <- p.value(t, n, a) }()
-	hang.wait(t)
-	behind.wait(t)
-	if got := <-read; got != 4 {
-		t.Errorf("a read from the time of the hanging turn says %d", got)
-	}
-	var got []string
-	for _, r := range append(hang.Results, behind.Results...) {
-		got = append(got, fmt.Sprintf("%v %d %s", r.Outcome, r.Seq, r.Reason))
-	}
-	want := "[folded 4  dead-lettered 5 the turn ran longer than 200ms folded 4  rejected 6 no folded 5 ]"
-	if fmt.Sprint(got) != want || hang.Refused != actors.Folded || behind.Refused != actors.Folded {
-		t.Errorf("the results are\n%v, want\n%s", got, want)
-	}
-	check := func() {
-		t.Helper()
-		if p.value(t, n, a) != 4 || p.value(t, n, b) != 5 || p.value(t, n, "harmed") != 0 {
-			t.Errorf("the values are %d, %d and %d", p.value(t, n, a), p.value(t, n, b), p.value(t, n, "harmed"))
+	simtime.Test(t, func(t *testing.T) {
+		p := newTrap(t)
+		fs := vfs.NewMem()
+		var log bytes.Buffer
+		n := p.start(t, fs, &log)
+		a, b, c := p.keyOn(n, 1, "a"), p.keyOn(n, 1, "b"), p.keyOn(n, 2, "c")
+		for range 3 {
+			batch(t, n, nil, p.event(a, "", "add"), p.event(b, "", "add")).wait(t)
 		}
-	}
-	check()
-	// the same event once more is another event: it runs, and is given up again; this time the handler panics late
-	again := batch(t, n, nil, p.event(b, "y", "hang panic"))
-	again.wait(t)
-	if again.Results[0].Outcome != actors.DeadLettered {
-		t.Errorf("an event with an id: %+v", again.Results[0])
-	}
-	retried := batch(t, n, nil, p.event(b, "y", "hang panic"))
-	retried.wait(t)
-	if r := retried.Results[0]; r.Outcome != actors.DeadLettered || !r.Duplicate || r.Seq != again.Results[0].Seq {
-		t.Errorf("its retry: %+v", r)
-	}
-	if s := n.Stats(); s.Abandoned != 2 || s.Quarantined != 0 {
-		t.Errorf("the counters say %+v", s)
-	}
-	close(p.release)
-	testkit.Eventually(t, "the handlers return", func() bool { return p.hanging.Load() == 0 })
-	time.Sleep(50 * time.Millisecond) // for the late ones to do their harm
-	check()
-	if err := n.Drain(context.Background()); err != nil {
-		t.Fatal(err)
-	}
-	if err := n.Close(); err != nil {
-		t.Fatal(err)
-	}
-	if text := log.String(); !strings.Contains(text, "level=ERROR") || !strings.Contains(text, "grain=trap/"+a) || !strings.Contains(text, "event=google.protobuf.StringValue") {
-		t.Errorf("the log says\n%s", text)
-	}
-	n = p.start(t, fs, nil)
-	check()
-	if err := n.Close(); err != nil {
-		t.Fatal(err)
-	}
-	p.verify(t, fs)
+		hang := batch(t, n, nil, p.event(a, "", "add"), p.event(a, "", "hang"), p.event(b, "", "add"),
+			p.event(a, "", "reject"))
+		p.hangs(t)
+		behind := batch(t, n, nil, p.event(b, "x", "add"))
+		if p.value(t, n, c) != 0 { // while the other shard hangs
+			t.Error("a grain that never had an event has a value")
+		}
+		read := make(chan int64)
+		go func() { read <- p.value(t, n, a) }()
+		hang.wait(t)
+		behind.wait(t)
+		if got := <-read; got != 4 {
+			t.Errorf("a read from the time of the hanging turn says %d", got)
+		}
+		var got []string
+		for _, r := range append(hang.Results, behind.Results...) {
+			got = append(got, fmt.Sprintf("%v %d %s", r.Outcome, r.Seq, r.Reason))
+		}
+		want := "[folded 4  dead-lettered 5 the turn ran longer than 200ms folded 4  rejected 6 no folded 5 ]"
+		if fmt.Sprint(got) != want || hang.Refused != actors.Folded || behind.Refused != actors.Folded {
+			t.Errorf("the results are\n%v, want\n%s", got, want)
+		}
+		check := func() {
+			t.Helper()
+			if p.value(t, n, a) != 4 || p.value(t, n, b) != 5 || p.value(t, n, "harmed") != 0 {
+				t.Errorf("the values are %d, %d and %d", p.value(t, n, a), p.value(t, n, b), p.value(t, n, "harmed"))
+			}
+		}
+		check()
+		// the same event once more is another event: it runs, and is given up again; this time the handler panics late
+		again := batch(t, n, nil, p.event(b, "y", "hang panic"))
+		again.wait(t)
+		if again.Results[0].Outcome != actors.DeadLettered {
+			t.Errorf("an event with an id: %+v", again.Results[0])
+		}
+		retried := batch(t, n, nil, p.event(b, "y", "hang panic"))
+		retried.wait(t)
+		if r := retried.Results[0]; r.Outcome != actors.DeadLettered || !r.Duplicate || r.Seq != again.Results[0].Seq {
+			t.Errorf("its retry: %+v", r)
+		}
+		if s := n.Stats(); s.Abandoned != 2 || s.Quarantined != 0 {
+			t.Errorf("the counters say %+v", s)
+		}
+		close(p.release)
+		testkit.Eventually(t, "the handlers return", func() bool { return p.hanging.Load() == 0 })
+		time.Sleep(50 * time.Millisecond) // for the late ones to do their harm
+		check()
+		if err := n.Drain(context.Background()); err != nil {
+			t.Fatal(err)
+		}
+		if err := n.Close(); err != nil {
+			t.Fatal(err)
+		}
+		if text := log.String(); !strings.Contains(text, "level=ERROR") || !strings.Contains(text, "grain=trap/"+a) ||
+			!strings.Contains(text, "event=google.protobuf.StringValue") {
+			t.Errorf("the log says\n%s", text)
+		}
+		n = p.start(t, fs, nil)
+		check()
+		if err := n.Close(); err != nil {
+			t.Fatal(err)
+		}
+		p.verify(t, fs)
+	})
 }
 
 func (p *trap) verify(t *testing.T, fs vfs.FS) {
@@ -231,202 +236,215 @@ func (p *trap) verify(t *testing.T, fs vfs.FS) {
 // TestHangingSend: the send whose turn hangs is dead-lettered at its target, and the sender's shard has nothing under way
 // for it any more; with more sends behind it, from and to the same shards.
 func TestHangingSend(t *testing.T) {
-	p := newTrap(t)
-	defer close(p.release)
-	fs := vfs.NewMem()
-	n := p.start(t, fs, nil)
-	a, b, own := p.keyOn(n, 1, "a"), p.keyOn(n, 2, "b"), p.keyOn(n, 1, "own")
-	w := batch(t, n, nil, p.event(a, "1", "send trap/"+b), p.event(a, "2", "send trap/"+own), p.event(a, "3", "add"))
-	w.wait(t)
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
-	defer cancel()
-	if err := n.Drain(ctx); err != nil {
-		t.Fatal(err)
-	}
-	if s := n.Stats(); s.Abandoned != 2 || s.DeadLetters != 2 {
-		t.Errorf("the counters say %+v", s)
-	}
-	if p.value(t, n, a) != 3 || p.value(t, n, b) != 0 || p.value(t, n, own) != 0 {
-		t.Errorf("the values are %d, %d and %d", p.value(t, n, a), p.value(t, n, b), p.value(t, n, own))
-	}
-	if err := n.Close(); err != nil {
-		t.Fatal(err)
-	}
-	p.verify(t, fs)
+	simtime.Test(t, func(t *testing.T) {
+		p := newTrap(t)
+		defer close(p.release)
+		fs := vfs.NewMem()
+		n := p.start(t, fs, nil)
+		a, b, own := p.keyOn(n, 1, "a"), p.keyOn(n, 2, "b"), p.keyOn(n, 1, "own")
+		w := batch(t, n, nil, p.event(a, "1", "send trap/"+b), p.event(a, "2", "send trap/"+own), p.event(a, "3", "add"))
+		w.wait(t)
+		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		defer cancel()
+		if err := n.Drain(ctx); err != nil {
+			t.Fatal(err)
+		}
+		if s := n.Stats(); s.Abandoned != 2 || s.DeadLetters != 2 {
+			t.Errorf("the counters say %+v", s)
+		}
+		if p.value(t, n, a) != 3 || p.value(t, n, b) != 0 || p.value(t, n, own) != 0 {
+			t.Errorf("the values are %d, %d and %d", p.value(t, n, a), p.value(t, n, b), p.value(t, n, own))
+		}
+		if err := n.Close(); err != nil {
+			t.Fatal(err)
+		}
+		p.verify(t, fs)
+	})
 }
 
 // TestHangingTurnOfAProducer: a producer's events keep their order and their number around one that hangs.
 func TestHangingTurnOfAProducer(t *testing.T) {
-	p := newTrap(t)
-	defer close(p.release)
-	fs := vfs.NewMem()
-	n := p.start(t, fs, nil)
-	a := p.keyOn(n, 1, "a")
-	epoch, dead := uint64(1), 0
-	const last = 200
-	acked := uint64(0) // every sequence up to here has a result
-	for acked < last {
-		// a stream: everything unacknowledged at once, in batches of ten
-		var all []*waiting
-		previous := uint64(0)
-		for s := acked + 1; s <= last; s += 10 {
-			b := make([]actors.Event, 0, 10)
-			for q := s; q < min(s+10, last+1); q++ {
-				e := p.event(a, "", "add")
-				if q == 77 || q == 131 {
-					e = p.event(a, "", fmt.Sprint("hang ", q))
+	simtime.Test(t, func(t *testing.T) {
+		p := newTrap(t)
+		defer close(p.release)
+		fs := vfs.NewMem()
+		n := p.start(t, fs, nil)
+		a := p.keyOn(n, 1, "a")
+		epoch, dead := uint64(1), 0
+		const last = 200
+		acked := uint64(0) // every sequence up to here has a result
+		for acked < last {
+			// a stream: everything unacknowledged at once, in batches of ten
+			var all []*waiting
+			previous := uint64(0)
+			for s := acked + 1; s <= last; s += 10 {
+				b := make([]actors.Event, 0, 10)
+				for q := s; q < min(s+10, last+1); q++ {
+					e := p.event(a, "", "add")
+					if q == 77 || q == 131 {
+						e = p.event(a, "", fmt.Sprint("hang ", q))
+					}
+					e.Sequence = q
+					b = append(b, e)
 				}
-				e.Sequence = q
-				b = append(b, e)
+				all = append(all, batch(t, n, &actors.Link{Producer: "p", Epoch: epoch, Previous: previous}, b...))
+				previous = b[len(b)-1].Sequence
 			}
-			all = append(all, batch(t, n, &actors.Link{Producer: "p", Epoch: epoch, Previous: previous}, b...))
-			previous = b[len(b)-1].Sequence
-		}
-		for _, w := range all {
-			w.wait(t)
-			if w.Refused != actors.Folded {
-				if w.Refused != actors.Unavailable && w.Refused != actors.Gap {
-					t.Fatalf("refused: %v %s", w.Refused, w.Why)
+			for _, w := range all {
+				w.wait(t)
+				if w.Refused != actors.Folded {
+					if w.Refused != actors.Unavailable && w.Refused != actors.Gap {
+						t.Fatalf("refused: %v %s", w.Refused, w.Why)
+					}
+					break
 				}
-				break
+				for i, r := range w.Results {
+					if r.Outcome == actors.DeadLettered {
+						dead++
+					}
+					if r.Seq != w.Events[i].Sequence {
+						t.Fatalf("sequence %d is record %d of its grain", w.Events[i].Sequence, r.Seq)
+					}
+					acked = w.Events[i].Sequence
+				}
 			}
-			for i, r := range w.Results {
-				if r.Outcome == actors.DeadLettered {
-					dead++
-				}
-				if r.Seq != w.Events[i].Sequence {
-					t.Fatalf("sequence %d is record %d of its grain", w.Events[i].Sequence, r.Seq)
-				}
-				acked = w.Events[i].Sequence
+			if epoch++; epoch > 20 {
+				t.Fatal("it does not come to its end")
 			}
 		}
-		if epoch++; epoch > 20 {
-			t.Fatal("it does not come to its end")
+		if got := p.value(t, n, a); got != last-2 || dead != 2 {
+			t.Errorf("%d events are folded, %d dead-lettered", got, dead)
 		}
-	}
-	if got := p.value(t, n, a); got != last-2 || dead != 2 {
-		t.Errorf("%d events are folded, %d dead-lettered", got, dead)
-	}
-	if err := n.Close(); err != nil {
-		t.Fatal(err)
-	}
-	p.verify(t, fs)
+		if err := n.Close(); err != nil {
+			t.Fatal(err)
+		}
+		p.verify(t, fs)
+	})
 }
 
 // TestCloseWhileATurnHangs: a node that is told to stop while a turn hangs waits for the limit and no longer, answers
 // everybody, and loses nothing that was acknowledged.
 func TestCloseWhileATurnHangs(t *testing.T) {
-	p := newTrap(t)
-	defer close(p.release)
-	fs := vfs.NewMem()
-	n := p.start(t, fs, nil)
-	a := p.keyOn(n, 1, "a")
-	batch(t, n, nil, p.event(a, "1", "add")).wait(t)
-	hang := batch(t, n, nil, p.event(a, "2", "hang"))
-	p.hangs(t)
-	behind := batch(t, n, nil, p.event(a, "3", "add"))
-	closed := make(chan error)
-	go func() { closed <- n.Close() }()
-	select {
-	case err := <-closed:
-		if err != nil {
+	simtime.Test(t, func(t *testing.T) {
+		p := newTrap(t)
+		defer close(p.release)
+		fs := vfs.NewMem()
+		n := p.start(t, fs, nil)
+		a := p.keyOn(n, 1, "a")
+		batch(t, n, nil, p.event(a, "1", "add")).wait(t)
+		hang := batch(t, n, nil, p.event(a, "2", "hang"))
+		p.hangs(t)
+		behind := batch(t, n, nil, p.event(a, "3", "add"))
+		closed := make(chan error)
+		go func() { closed <- n.Close() }()
+		select {
+		case err := <-closed:
+			if err != nil {
+				t.Fatal(err)
+			}
+		case <-time.After(patience):
+			t.Fatal("it does not close")
+		}
+		for _, w := range []*waiting{hang, behind} {
+			if w.wait(t); w.Refused != actors.Unavailable {
+				t.Errorf("an event that waited: %v %+v", w.Refused, w.Results)
+			}
+		}
+		n = p.start(t, fs, nil)
+		if got := p.value(t, n, a); got != 1 {
+			t.Errorf("the value is %d", got)
+		}
+		if err := n.Close(); err != nil {
 			t.Fatal(err)
 		}
-	case <-time.After(patience):
-		t.Fatal("it does not close")
-	}
-	for _, w := range []*waiting{hang, behind} {
-		if w.wait(t); w.Refused != actors.Unavailable {
-			t.Errorf("an event that waited: %v %+v", w.Refused, w.Results)
-		}
-	}
-	n = p.start(t, fs, nil)
-	if got := p.value(t, n, a); got != 1 {
-		t.Errorf("the value is %d", got)
-	}
-	if err := n.Close(); err != nil {
-		t.Fatal(err)
-	}
-	p.verify(t, fs)
+		p.verify(t, fs)
+	})
 }
 
 // TestHangingTurnInAFullStep: what the interrupted step had already put into an entry, full enough to be proposed, is
 // folded once; so is what stands before, between and behind several hanging events of one batch.
 func TestHangingTurnInAFullStep(t *testing.T) {
-	p := newTrap(t)
-	defer close(p.release)
-	fs := vfs.NewMem()
-	n := p.start(t, fs, nil)
-	a, b := p.keyOn(n, 1, "a"), p.keyOn(n, 1, "b")
-	big := "add " + strings.Repeat("x", 40<<10)
-	w := batch(t, n, nil, p.event(a, "", big), p.event(b, "", big), p.event(a, "", big), p.event(b, "", "hang 1"), p.event(a, "", big),
-		p.event(a, "", "hang 2"), p.event(b, "", "add"))
-	w.wait(t)
-	var got []string
-	for _, r := range w.Results {
-		got = append(got, fmt.Sprint(r.Outcome, " ", r.Seq))
-	}
-	if want := "folded 1, folded 1, folded 2, dead-lettered 2, folded 3, dead-lettered 4, folded 3"; w.Refused != actors.Folded || strings.Join(got, ", ") != want {
-		t.Errorf("%v %s: %s, want %s", w.Refused, w.Why, strings.Join(got, ", "), want)
-	}
-	if p.value(t, n, a) != 3 || p.value(t, n, b) != 2 {
-		t.Errorf("the values are %d and %d", p.value(t, n, a), p.value(t, n, b))
-	}
-	if s := n.Stats(); s.Abandoned != 2 {
-		t.Errorf("%d turns were given up", s.Abandoned)
-	}
-	if err := n.Close(); err != nil {
-		t.Fatal(err)
-	}
-	p.verify(t, fs)
+	simtime.Test(t, func(t *testing.T) {
+		p := newTrap(t)
+		defer close(p.release)
+		fs := vfs.NewMem()
+		n := p.start(t, fs, nil)
+		a, b := p.keyOn(n, 1, "a"), p.keyOn(n, 1, "b")
+		big := "add " + strings.Repeat("x", 40<<10)
+		w := batch(t, n, nil, p.event(a, "", big), p.event(b, "", big), p.event(a, "", big), p.event(b, "", "hang 1"),
+			p.event(a, "", big),
+			p.event(a, "", "hang 2"), p.event(b, "", "add"))
+		w.wait(t)
+		var got []string
+		for _, r := range w.Results {
+			got = append(got, fmt.Sprint(r.Outcome, " ", r.Seq))
+		}
+		want := "folded 1, folded 1, folded 2, dead-lettered 2, folded 3, dead-lettered 4, folded 3"
+		if w.Refused != actors.Folded || strings.Join(got, ", ") != want {
+			t.Errorf("%v %s: %s, want %s", w.Refused, w.Why, strings.Join(got, ", "), want)
+		}
+		if p.value(t, n, a) != 3 || p.value(t, n, b) != 2 {
+			t.Errorf("the values are %d and %d", p.value(t, n, a), p.value(t, n, b))
+		}
+		if s := n.Stats(); s.Abandoned != 2 {
+			t.Errorf("%d turns were given up", s.Abandoned)
+		}
+		if err := n.Close(); err != nil {
+			t.Fatal(err)
+		}
+		p.verify(t, fs)
+	})
 }
 
 // TestHangingTurnSpoilsItsState: a handler that hangs may have changed what the events before it left in the state. Their
 // messages are part of that state, and are not used again.
 func TestHangingTurnSpoilsItsState(t *testing.T) {
-	release := make(chan struct{})
-	defer close(release)
-	kind := grains.Kind[*structpb.ListValue]{Name: "list", Version: 1, Handlers: grains.Handlers[*structpb.ListValue]{
-		grains.On(func(_ *grains.Turn, s *structpb.ListValue, e *structpb.Value) error {
-			if e.GetStringValue() == "hang" {
-				for _, v := range s.GetValues() {
-					v.Kind = &structpb.Value_StringValue{StringValue: "spoilt"}
+	simtime.Test(t, func(t *testing.T) {
+		release := make(chan struct{})
+		defer close(release)
+		kind := grains.Kind[*structpb.ListValue]{Name: "list", Version: 1, Handlers: grains.Handlers[*structpb.ListValue]{
+			grains.On(func(_ *grains.Turn, s *structpb.ListValue, e *structpb.Value) error {
+				if e.GetStringValue() == "hang" {
+					for _, v := range s.GetValues() {
+						v.Kind = &structpb.Value_StringValue{StringValue: "spoilt"}
+					}
+					<-release
 				}
-				<-release
-			}
-			s.Values = append(s.Values, e)
-			return nil
-		}),
-	}}.MustDefine()
-	catalog, err := grains.NewCatalog(kind)
-	if err != nil {
-		t.Fatal(err)
-	}
-	n := testnode.Start(t, node.Options{Catalog: catalog, Shards: 1, TurnLimit: 100 * time.Millisecond})
-	defer n.Close()
-	var events []actors.Event
-	for _, text := range []string{"one", "two", "hang"} {
-		msg := structpb.NewStringValue(text)
-		payload, err := kind.Events()[0].Append(nil, msg)
+				s.Values = append(s.Values, e)
+				return nil
+			}),
+		}}.MustDefine()
+		catalog, err := grains.NewCatalog(kind)
 		if err != nil {
 			t.Fatal(err)
 		}
-		events = append(events, actors.Event{Kind: kind, Key: "a", Type: kind.Events()[0], Message: msg, Payload: payload})
-	}
-	batch(t, n, nil, events...).wait(t)
-	g := &actors.Get{Kind: kind, Key: "a"}
-	done := make(chan struct{})
-	if err := n.Read(1, &actors.Read{Get: g, Done: func(*actors.Read) { close(done) }}); err != nil {
-		t.Fatal(err)
-	}
-	<-done
-	var got structpb.ListValue
-	if err := proto.Unmarshal(g.State, &got); err != nil {
-		t.Fatal(err)
-	}
-	if len(got.GetValues()) != 2 || got.GetValues()[0].GetStringValue() != "one" || got.GetValues()[1].GetStringValue() != "two" {
-		t.Errorf("the state is %v", &got)
-	}
+		n := testnode.Start(t, node.Options{Catalog: catalog, Shards: 1, TurnLimit: 100 * time.Millisecond})
+		defer n.Close()
+		var events []actors.Event
+		for _, text := range []string{"one", "two", "hang"} {
+			msg := structpb.NewStringValue(text)
+			payload, err := kind.Events()[0].Append(nil, msg)
+			if err != nil {
+				t.Fatal(err)
+			}
+			events = append(events, actors.Event{Kind: kind, Key: "a", Type: kind.Events()[0], Message: msg, Payload: payload})
+		}
+		batch(t, n, nil, events...).wait(t)
+		g := &actors.Get{Kind: kind, Key: "a"}
+		done := make(chan struct{})
+		if err := n.Read(1, &actors.Read{Get: g, Done: func(*actors.Read) { close(done) }}); err != nil {
+			t.Fatal(err)
+		}
+		<-done
+		var got structpb.ListValue
+		if err := proto.Unmarshal(g.State, &got); err != nil {
+			t.Fatal(err)
+		}
+		if len(got.GetValues()) != 2 || got.GetValues()[0].GetStringValue() != "one" ||
+			got.GetValues()[1].GetStringValue() != "two" {
+			t.Errorf("the state is %v", &got)
+		}
+	})
 }
 
 // TestHangingTurnBehindAFlight: what was under way when a turn hung is committed meanwhile. Those who waited for it hear that

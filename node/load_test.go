@@ -13,6 +13,7 @@ import (
 	"github.com/granary-dev/granary/client"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 	"github.com/granary-dev/granary/test/testkit"
+	"github.com/granary-dev/granary/test/testkit/testclient"
 )
 
 // TestLoadIsTold: three nodes under load. Each of them tells what every node and every shard does, and names the grain that
@@ -25,7 +26,7 @@ func TestLoadIsTold(t *testing.T) {
 	stop := c.heat("hot", 10)
 	defer stop()
 	for by := range 3 {
-		conn, err := client.Dial(c.procs[by].Addr())
+		conn, err := testclient.Dial(c.procs[by].Addr())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -76,7 +77,7 @@ func TestLoadIsTold(t *testing.T) {
 	stop()
 	dead := c.procs[2].node.engine.Node
 	c.kill(2)
-	conn, err := client.Dial(c.procs[0].Addr())
+	conn, err := testclient.Dial(c.procs[0].Addr())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -122,7 +123,7 @@ func (c *three) soon(what string, ask func() string) {
 // heat publishes some 2,000 events a second until it is stopped: one of every so many to one grain, the others to 500.
 func (c *three) heat(hot string, every int) (stop func()) {
 	c.t.Helper()
-	conn, err := client.Dial(c.procs[0].Addr())
+	conn, err := testclient.Dial(c.procs[0].Addr())
 	if err != nil {
 		c.t.Fatal(err)
 	}

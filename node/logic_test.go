@@ -23,6 +23,7 @@ import (
 	"github.com/granary-dev/granary/persistence/verify"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 	"github.com/granary-dev/granary/test/testkit"
+	"github.com/granary-dev/granary/test/testkit/simtime"
 	"github.com/granary-dev/granary/test/testkit/testnode"
 )
 
@@ -120,89 +121,92 @@ func TestCutWaits(t *testing.T) {
 // TestRaisedVersion takes a node with many grains from one version to the next: a binary without the old logic answers
 // nothing but how many grains need it; one with it answers at once, and cuts them meanwhile; then the old logic may go.
 func TestRaisedVersion(t *testing.T) {
-	t.Parallel()
-	const count = 3000
-	fs := vfs.NewMem()
-	var log said
-	begin := func(c *grains.Catalog) *node.Node {
-		log.Reset()
-		return testnode.Start(t, node.Options{FS: fs, Catalog: c, Shards: 4,
-			Logger: slog.New(slog.NewTextHandler(&log, nil))})
-	}
-	end := func(n *node.Node) {
-		t.Helper()
-		if err := n.Close(); err != nil {
-			t.Fatal(err)
+	simtime.Test(t, func(t *testing.T) {
+		const count = 3000
+		fs := vfs.NewMem()
+		var log said
+		begin := func(c *grains.Catalog) *node.Node {
+			log.Reset()
+			return testnode.Start(t, node.Options{FS: fs, Catalog: c, Shards: 4,
+				Logger: slog.New(slog.NewTextHandler(&log, nil))})
 		}
-	}
-	add := func(n *node.Node, c *grains.Catalog, from, to int) {
-		t.Helper()
-		kind, _ := c.Kind("sum")
-		typ := kind.Events()[0]
-		msg := wrapperspb.Int64(1)
-		payload, err := proto.Marshal(msg)
-		if err != nil {
-			t.Fatal(err)
-		}
-		var events []actors.Event
-		for i := from; i < to; i++ {
-			events = append(events, actors.Event{Kind: kind, Key: fmt.Sprint("g", i), Type: typ, Message: msg, Payload: payload})
-		}
-		for _, r := range publish(t, n, events...) {
-			if r.Outcome != actors.Folded {
-				t.Fatalf("%+v", r)
+		end := func(n *node.Node) {
+			t.Helper()
+			if err := n.Close(); err != nil {
+				t.Fatal(err)
 			}
 		}
-	}
+		add := func(n *node.Node, c *grains.Catalog, from, to int) {
+			t.Helper()
+			kind, _ := c.Kind("sum")
+			typ := kind.Events()[0]
+			msg := wrapperspb.Int64(1)
+			payload, err := proto.Marshal(msg)
+			if err != nil {
+				t.Fatal(err)
+			}
+			var events []actors.Event
+			for i := from; i < to; i++ {
+				events = append(events, actors.Event{Kind: kind, Key: fmt.Sprint("g", i), Type: typ, Message: msg,
+					Payload: payload})
+			}
+			for _, r := range publish(t, n, events...) {
+				if r.Outcome != actors.Folded {
+					t.Fatalf("%+v", r)
+				}
+			}
+		}
 
-	c1 := sums(t, 1)
-	n := begin(c1)
-	add(n, c1, 0, count)
-	end(n)
+		c1 := sums(t, 1)
+		n := begin(c1)
+		add(n, c1, 0, count)
+		end(n)
 
-	n = begin(sums(t, 2))
-	want := fmt.Sprintf(`cannot lead shards: kind \"sum\": %d grains need version 1, but this binary has version 2"`+
-		" shards=4 of=4", count)
-	if strings.Count(log.String(), "level=ERROR") != 1 || !strings.Contains(log.String(), want) {
-		t.Errorf("the log should say %s:\n%s", want, &log)
-	}
-	if s := n.Stats(); s.Unfit != 4 || s.Turns != 0 {
-		t.Errorf("%+v", s)
-	}
-	publishTo(t, n, sums(t, 2))
-	end(n)
+		n = begin(sums(t, 2))
+		want := fmt.Sprintf(`cannot lead shards: kind \"sum\": %d grains need version 1, but this binary has version 2"`+
+			" shards=4 of=4", count)
+		if strings.Count(log.String(), "level=ERROR") != 1 || !strings.Contains(log.String(), want) {
+			t.Errorf("the log should say %s:\n%s", want, &log)
+		}
+		if s := n.Stats(); s.Unfit != 4 || s.Turns != 0 {
+			t.Errorf("%+v", s)
+		}
+		publishTo(t, n, sums(t, 2))
+		end(n)
 
-	c2 := sums(t, 2, 1)
-	n = begin(c2)
-	add(n, c2, count/2, count+100)
-	// a node that is stopping cuts no more, so it is waited for first
-	testkit.Eventually(t, "every shard has migrated", func() bool {
-		return strings.Count(log.String(), "version migration complete") >= 4
+		c2 := sums(t, 2, 1)
+		n = begin(c2)
+		add(n, c2, count/2, count+100)
+		// a node that is stopping cuts no more, so it is waited for first
+		testkit.Eventually(t, "every shard has migrated", func() bool {
+			return strings.Count(log.String(), "version migration complete") >= 4
+		})
+		if err := n.Drain(context.Background()); err != nil {
+			t.Fatal(err)
+		}
+		if s := n.Stats(); s.Unfit != 0 || s.Cut != count || s.Quarantined != 0 {
+			t.Errorf("%+v", s)
+		}
+		end(n)
+		if got := strings.Count(log.String(), "version migration complete"); got != 4 {
+			t.Errorf("%d cuts are done:\n%s", got, &log)
+		}
+
+		c := sums(t, 2)
+		n = begin(c)
+		add(n, c, 0, 1)
+		end(n)
+		for _, c := range []*grains.Catalog{c, c2} {
+			r, err := verify.Run(context.Background(), verify.Options{Dir: "data", FS: fs, Catalog: c})
+			if err != nil || !r.OK() {
+				t.Fatalf("%v %v", err, r.Findings)
+			}
+			if kept := len(c.Kinds()[0].Earlier()) > 0; kept != (r.UnrunGrains == 0) ||
+				r.Turns != count/2+100+1+map[bool]uint64{true: count}[kept] {
+				t.Errorf("%d turns, %d grains cannot be checked: %v", r.Turns, r.UnrunGrains, r.Unrun)
+			}
+		}
 	})
-	if err := n.Drain(context.Background()); err != nil {
-		t.Fatal(err)
-	}
-	if s := n.Stats(); s.Unfit != 0 || s.Cut != count || s.Quarantined != 0 {
-		t.Errorf("%+v", s)
-	}
-	end(n)
-	if got := strings.Count(log.String(), "version migration complete"); got != 4 {
-		t.Errorf("%d cuts are done:\n%s", got, &log)
-	}
-
-	c := sums(t, 2)
-	n = begin(c)
-	add(n, c, 0, 1)
-	end(n)
-	for _, c := range []*grains.Catalog{c, c2} {
-		r, err := verify.Run(context.Background(), verify.Options{Dir: "data", FS: fs, Catalog: c})
-		if err != nil || !r.OK() {
-			t.Fatalf("%v %v", err, r.Findings)
-		}
-		if kept := len(c.Kinds()[0].Earlier()) > 0; kept != (r.UnrunGrains == 0) || r.Turns != count/2+100+1+map[bool]uint64{true: count}[kept] {
-			t.Errorf("%d turns, %d grains cannot be checked: %v", r.Turns, r.UnrunGrains, r.Unrun)
-		}
-	}
 }
 
 // publishTo publishes through the door of a node that lacks the logic.

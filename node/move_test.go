@@ -12,6 +12,7 @@ import (
 	"github.com/granary-dev/granary/client"
 	"github.com/granary-dev/granary/cluster/placement/directory"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
+	"github.com/granary-dev/granary/test/testkit/testclient"
 )
 
 // leaves is the node that leads a shard, and one that has no replica of it.
@@ -161,7 +162,7 @@ func TestHotLeaderMoves(t *testing.T) {
 // heatShards publishes some 500 events a second to grains of each of some shards.
 func (c *three) heatShards(shards ...uint64) (stop func()) {
 	c.t.Helper()
-	conn, err := client.Dial(c.procs[0].Addr())
+	conn, err := testclient.Dial(c.procs[0].Addr())
 	if err != nil {
 		c.t.Fatal(err)
 	}

@@ -25,6 +25,7 @@ import (
 	"github.com/granary-dev/granary/cluster/routing/shardcall"
 	"github.com/granary-dev/granary/gateway"
 	"github.com/granary-dev/granary/internal/fdlimit"
+	"github.com/granary-dev/granary/internal/network"
 	"github.com/granary-dev/granary/internal/retry"
 )
 
@@ -100,9 +101,8 @@ type Process struct {
 func Serve(ctx context.Context, o ProcessOptions) (*Process, error) {
 	listener := o.Listener
 	if listener == nil {
-		var lc net.ListenConfig
 		var err error
-		listener, err = lc.Listen(ctx, "tcp", o.Listen) // first, because it is what most often goes wrong
+		listener, err = network.Listen(ctx, o.Listen) // first, because it is what most often goes wrong
 		if err != nil {
 			return nil, fmt.Errorf("cannot listen: %w", err)
 		}

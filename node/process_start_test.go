@@ -13,6 +13,7 @@ import (
 	"github.com/granary-dev/granary/grains/catalog"
 	"github.com/granary-dev/granary/internal/netaddr"
 	"github.com/granary-dev/granary/test/testkit"
+	"github.com/granary-dev/granary/test/testkit/simtime"
 )
 
 func loopbackProcess() ProcessOptions {
@@ -59,16 +60,17 @@ func TestProbesAnswerWhileWaitingForPeers(t *testing.T) {
 }
 
 func TestReadyzFollowsTheQuorum(t *testing.T) {
-	t.Parallel()
-	c := newThree(t, 3, 1)
-	c.start(0, 1, 2)
-	c.level(3)
-	awaitReadyz(t, c.procs[0].Addr(), http.StatusOK, "ok")
-	c.stopNode(1)
-	c.stopNode(2)
-	awaitReadyz(t, c.procs[0].Addr(), http.StatusServiceUnavailable, "")
-	c.start(1)
-	awaitReadyz(t, c.procs[0].Addr(), http.StatusOK, "ok")
+	simtime.Test(t, func(t *testing.T) {
+		c := newThree(t, 3, 1)
+		c.start(0, 1, 2)
+		c.level(3)
+		awaitReadyz(t, c.procs[0].Addr(), http.StatusOK, "ok")
+		c.stopNode(1)
+		c.stopNode(2)
+		awaitReadyz(t, c.procs[0].Addr(), http.StatusServiceUnavailable, "")
+		c.start(1)
+		awaitReadyz(t, c.procs[0].Addr(), http.StatusOK, "ok")
+	})
 }
 
 func TestWildcardsAreNotAdvertised(t *testing.T) {

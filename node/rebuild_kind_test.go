@@ -23,6 +23,7 @@ import (
 	"github.com/granary-dev/granary/persistence/retention"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 	"github.com/granary-dev/granary/query/rebuild"
+	"github.com/granary-dev/granary/test/testkit/simtime"
 )
 
 func (c *tallies) upgrade() {
@@ -50,7 +51,7 @@ func (c *tallies) rebuild(ctx context.Context, memory int64, resume string, duri
 }
 
 func (c *tallies) callRebuild(kind, resume string) (last *granaryv1.RebuildKindResponse, reason string) {
-	stream, err := granaryv1.NewRepairServiceClient(c.conn).RebuildKind(c.t.Context(),
+	stream, err := granaryv1.NewRepairServiceClient(c.Conn).RebuildKind(c.t.Context(),
 		&granaryv1.RebuildKindRequest{Kind: kind, ResumeToken: resume})
 	for p := last; err == nil; p, err = stream.Recv() {
 		last = p
@@ -62,6 +63,7 @@ func (c *tallies) callRebuild(kind, resume string) (last *granaryv1.RebuildKindR
 }
 
 func TestRebuildKindOnline(t *testing.T) {
+	t.Parallel()
 	c, keys := newTallies(t, 3), numberedKeys(300)
 	for _, token := range []string{"a", "reject", "fail", "b"} {
 		c.send(token, keys...)
@@ -108,7 +110,7 @@ func TestRebuildKindOnline(t *testing.T) {
 	numbered := scan.KeyRange{To: "a"}
 	c.expectRows(scan.Request{Source: scan.States, Name: "note", Keys: numbered}, nil, "arejectbc8", keys...)
 	c.expectRows(scan.Request{Source: scan.Messages, Name: "notes"}, nil, "abc", keys...)
-	c.expect(c.rows(allStates, nil)["busy"], fmt.Sprint(2*(sent.Load()+1)))
+	c.Expect(c.rows(allStates, nil)["busy"], fmt.Sprint(2*(sent.Load()+1)))
 	if again, reason := c.callRebuild("note", ""); reason != "" || again.Replaced != 0 || again.Progress != 1 {
 		t.Errorf("a repeated rebuild: %v, %s", again, reason)
 	}
@@ -126,55 +128,59 @@ func TestRebuildKindOnline(t *testing.T) {
 }
 
 func TestRebuildKindCatchesUp(t *testing.T) {
-	c := newTallies(t, 1)
-	c.send("a", "few", "many", "sealed", "reborn", "deleted", "broken", "busy")
-	c.send("fail later", "broken")
-	c.upgrade()
-	// These happen after the history is read, and before the states are stored.
-	meanwhile := sync.OnceFunc(func() {
-		c.send("b", "sealed")
-		c.compact()
-		c.send("b", "few", "few", "new")
-		c.send("", slices.Repeat([]string{"many"}, 1500)...)
-		c.send("", slices.Repeat([]string{"busy"}, 1024)...) // it ends the shard's first call
-		c.delete("deleted")
-		c.delete("reborn")
-		c.send("z", "reborn", "reborn")
-	})
-	p, err := c.rebuild(t.Context(), 0, "", func(p *granaryv1.RebuildKindResponse) {
-		if p.Events > 0 {
-			meanwhile()
+	simtime.Test(t, func(t *testing.T) {
+		c := newTallies(t, 1)
+		c.send("a", "few", "many", "sealed", "reborn", "deleted", "broken", "busy")
+		c.send("fail later", "broken")
+		c.upgrade()
+		// These happen after the history is read, and before the states are stored.
+		meanwhile := sync.OnceFunc(func() {
+			c.send("b", "sealed")
+			c.compact()
+			c.send("b", "few", "few", "new")
+			c.send("", slices.Repeat([]string{"many"}, 1500)...)
+			c.send("", slices.Repeat([]string{"busy"}, 1024)...) // it ends the shard's first call
+			c.delete("deleted")
+			c.delete("reborn")
+			c.send("z", "reborn", "reborn")
+		})
+		p, err := c.rebuild(t.Context(), 0, "", func(p *granaryv1.RebuildKindResponse) {
+			if p.Events > 0 {
+				meanwhile()
+			}
+		})
+		c.must(err)
+		c.Expect(fmt.Sprint(c.rows(allStates, nil)),
+			"map[broken:afail later2 busy:a2050 few:abb6 many:a3002 new:b2 reborn:zz4 sealed:ab4]")
+		if p.Replaced != 4 || p.Failed != 1 || p.Failures[0].Grain != "note/broken" ||
+			!strings.Contains(p.Failures[0].Reason, "seq 2") {
+			t.Error(p)
 		}
+		c.stopAndVerify()
 	})
-	c.must(err)
-	c.expect(fmt.Sprint(c.rows(allStates, nil)),
-		"map[broken:afail later2 busy:a2050 few:abb6 many:a3002 new:b2 reborn:zz4 sealed:ab4]")
-	if p.Replaced != 4 || p.Failed != 1 || p.Failures[0].Grain != "note/broken" ||
-		!strings.Contains(p.Failures[0].Reason, "seq 2") {
-		t.Error(p)
-	}
-	c.stopAndVerify()
 }
 
 func TestRebuildKindReportsAHangingHandler(t *testing.T) {
-	c := newTallies(t, 1)
-	c.send("a", "1", "2")
-	c.send("hang later", "2")
-	base := c.change
-	c.change = func(i int, o *ProcessOptions) { base(i, o); o.TurnLimit = time.Second }
-	c.upgrade()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	stream, err := granaryv1.NewRepairServiceClient(c.conn).RebuildKind(ctx, &granaryv1.RebuildKindRequest{Kind: "note"})
-	for err == nil {
-		_, err = stream.Recv()
-	}
-	if answer.FromStatus(err).Reason != answer.NotRunnable || !strings.Contains(err.Error(), "note/2, seq 2") ||
-		!strings.Contains(err.Error(), "did not return within 1s") {
-		t.Error(err)
-	}
-	c.send("b", "1")
-	c.expect(fmt.Sprint(c.rows(allStates, nil)), "map[1:ab3 2:ahang later2]")
+	simtime.Test(t, func(t *testing.T) {
+		c := newTallies(t, 1)
+		c.send("a", "1", "2")
+		c.send("hang later", "2")
+		base := c.change
+		c.change = func(i int, o *ProcessOptions) { base(i, o); o.TurnLimit = time.Second }
+		c.upgrade()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		stream, err := granaryv1.NewRepairServiceClient(c.Conn).RebuildKind(ctx, &granaryv1.RebuildKindRequest{Kind: "note"})
+		for err == nil {
+			_, err = stream.Recv()
+		}
+		if answer.FromStatus(err).Reason != answer.NotRunnable || !strings.Contains(err.Error(), "note/2, seq 2") ||
+			!strings.Contains(err.Error(), "did not return within 1s") {
+			t.Error(err)
+		}
+		c.send("b", "1")
+		c.Expect(fmt.Sprint(c.rows(allStates, nil)), "map[1:ab3 2:ahang later2]")
+	})
 }
 
 // limitedRouter forwards no call of a megabyte or more.
@@ -188,59 +194,65 @@ func (r limitedRouter) Settle(shard uint64, in *actors.Settle) error {
 }
 
 func TestRebuildKindContinuesAfterAHugeState(t *testing.T) {
-	c := newTallies(t, 1)
-	c.send("a", "1", "3")
-	c.send(strings.Repeat("x", 1e5), slices.Repeat([]string{"2"}, 10)...)
-	c.upgrade()
-	kind, _ := c.options(0).Catalog.Kind("note")
-	var p *granaryv1.RebuildKindResponse
-	r := &rebuild.Rebuild{Cluster: c.scanner(), Kind: kind,
-		Report: func(last *granaryv1.RebuildKindResponse) { p = proto.CloneOf(last) }}
-	r.Cluster.Router = limitedRouter{r.Cluster.Router}
-	c.must(r.Run(t.Context(), ""))
-	if p.Replaced != 2 || p.Failed != 1 || p.Failures[0].Grain != "note/2" ||
-		!strings.Contains(p.Failures[0].Reason, "leader of shard 1") {
-		t.Error(p)
-	}
+	simtime.Test(t, func(t *testing.T) {
+		c := newTallies(t, 1)
+		c.send("a", "1", "3")
+		c.send(strings.Repeat("x", 1e5), slices.Repeat([]string{"2"}, 10)...)
+		c.upgrade()
+		kind, _ := c.options(0).Catalog.Kind("note")
+		var p *granaryv1.RebuildKindResponse
+		r := &rebuild.Rebuild{Cluster: c.scanner(), Kind: kind,
+			Report: func(last *granaryv1.RebuildKindResponse) { p = proto.CloneOf(last) }}
+		r.Cluster.Router = limitedRouter{r.Cluster.Router}
+		c.must(r.Run(t.Context(), ""))
+		if p.Replaced != 2 || p.Failed != 1 || p.Failures[0].Grain != "note/2" ||
+			!strings.Contains(p.Failures[0].Reason, "leader of shard 1") {
+			t.Error(p)
+		}
+	})
 }
 
 func TestRebuildKindRefuses(t *testing.T) {
-	c := newTallies(t, 1)
-	c.send("a", "1", "1", "2")
-	c.upgrade()
-	refused := func(kind, resume, want string) {
-		t.Helper()
-		_, reason := c.callRebuild(kind, resume)
-		c.expect(reason+fmt.Sprint(c.rows(allStates, nil)), want+"map[1:aa2 2:a1]")
-	}
-	refused("nothing", "", answer.UnknownKind)
-	refused("note", "note-1-0000000000000000", answer.InvalidPosition)
-	refused("note", "x", answer.InvalidPosition)
+	simtime.Test(t, func(t *testing.T) {
+		c := newTallies(t, 1)
+		c.send("a", "1", "1", "2")
+		c.upgrade()
+		refused := func(kind, resume, want string) {
+			t.Helper()
+			_, reason := c.callRebuild(kind, resume)
+			c.Expect(reason+fmt.Sprint(c.rows(allStates, nil)), want+"map[1:aa2 2:a1]")
+		}
+		refused("nothing", "", answer.UnknownKind)
+		refused("note", "note-1-0000000000000000", answer.InvalidPosition)
+		refused("note", "x", answer.InvalidPosition)
 
-	c.setPolicy(&retention.Policy{Kind: "note", LatestPerKey: true})
-	refused("note", "", answer.HistoryExpired)
-	c.compact()
-	c.setPolicy(&retention.Policy{Kind: "note"}) // only the gap in the seqs tells now
-	refused("note", "", answer.HistoryExpired)
+		c.SetPolicy(&retention.Policy{Kind: "note", LatestPerKey: true})
+		refused("note", "", answer.HistoryExpired)
+		c.compact()
+		c.SetPolicy(&retention.Policy{Kind: "note"}) // only the gap in the seqs tells now
+		refused("note", "", answer.HistoryExpired)
 
-	c.setPolicy(&retention.Policy{Kind: "note", ExpireBefore: timestamppb.New(time.UnixMicro(c.moment() + 1))})
-	c.compact()
-	refused("note", "", answer.HistoryExpired)
+		c.SetPolicy(&retention.Policy{Kind: "note", ExpireBefore: timestamppb.New(time.UnixMicro(c.moment() + 1))})
+		c.compact()
+		refused("note", "", answer.HistoryExpired)
+	})
 }
 
 func TestRebuildKindChecksEveryShardFirst(t *testing.T) {
-	c := newTallies(t, 1)
-	_, err := c.procs[0].node.Split(t.Context(), 1)
-	c.must(err)
-	keyOf := map[uint64]string{}
-	for _, key := range numberedKeys(20) {
-		keyOf[c.procs[0].node.Table().Shard("", "note", key)] = key
-	}
-	c.send("a", keyOf[2])
-	c.setPolicy(&retention.Policy{Kind: "note", ExpireBefore: timestamppb.New(time.UnixMicro(c.moment() + 1))})
-	c.compact()
-	c.send("a", keyOf[1])
-	c.upgrade()
-	_, reason := c.callRebuild("note", "")
-	c.expect(reason+c.rows(allStates, nil)[keyOf[1]], answer.HistoryExpired+"a1")
+	simtime.Test(t, func(t *testing.T) {
+		c := newTallies(t, 1)
+		_, err := c.procs[0].node.Split(t.Context(), 1)
+		c.must(err)
+		keyOf := map[uint64]string{}
+		for _, key := range numberedKeys(20) {
+			keyOf[c.procs[0].node.Table().Shard("", "note", key)] = key
+		}
+		c.send("a", keyOf[2])
+		c.SetPolicy(&retention.Policy{Kind: "note", ExpireBefore: timestamppb.New(time.UnixMicro(c.moment() + 1))})
+		c.compact()
+		c.send("a", keyOf[1])
+		c.upgrade()
+		_, reason := c.callRebuild("note", "")
+		c.Expect(reason+c.rows(allStates, nil)[keyOf[1]], answer.HistoryExpired+"a1")
+	})
 }

@@ -11,6 +11,8 @@ import (
 	"github.com/granary-dev/granary/node/backup"
 	"github.com/granary-dev/granary/node/backup/offline"
 	"github.com/granary-dev/granary/persistence"
+	"github.com/granary-dev/granary/test/testkit/simtime"
+	"github.com/granary-dev/granary/test/testkit/testclient"
 )
 
 // recoverDirectory interrupts a recovery once and repeats it. It returns the first plan.
@@ -46,48 +48,49 @@ func (c *three) recoverDirectory(dir string, others ...string) *offline.Plan {
 }
 
 func TestRecoverFencesOldMembers(t *testing.T) {
-	t.Parallel()
-	c := newThree(t, 3, 2)
-	c.change = func(_ int, o *ProcessOptions) { o.Archive = sealOften }
-	c.start(0, 1, 2)
-	c.settled(3)
-	b := c.bank()
-	b.transfer(0, 3*bankRound)
-	b.audit(0)
-	c.await("every log is truncated", func(n *Node) bool {
-		one, _ := n.store.Truncated(1)
-		two, _ := n.store.Truncated(2)
-		return min(one.Index, two.Index) > 0
-	})
-	for i := range 3 {
-		c.kill(i)
-	}
-	// A quorum of directories has everything that was acknowledged.
-	if plan := c.recoverDirectory(c.dirs[0], c.dirs[2]); len(plan.Fenced) != 2 || slices.Contains(plan.Fenced, "n1") {
-		t.Errorf("the plan fences %v", plan.Fenced)
-	}
-	c.start(0)
-	old, err := Serve(t.Context(), c.options(1))
-	if c.procs[1] = old; err == nil {
-		select {
-		case err = <-old.Done():
-		case <-time.After(hang):
+	simtime.Test(t, func(t *testing.T) {
+		c := newThree(t, 3, 2)
+		c.change = func(_ int, o *ProcessOptions) { o.Archive = sealOften }
+		c.start(0, 1, 2)
+		c.settled(3)
+		b := c.bank()
+		b.transfer(0, 3*bankRound)
+		b.audit(0)
+		c.await("every log is truncated", func(n *Node) bool {
+			one, _ := n.store.Truncated(1)
+			two, _ := n.store.Truncated(2)
+			return min(one.Index, two.Index) > 0
+		})
+		for i := range 3 {
+			c.kill(i)
 		}
-	}
-	wantErrorWith(t, err, "replaced by granary recover")
-	c.kill(1)
-	for _, i := range []int{1, 2} {
-		_, err = Serve(t.Context(), c.options(i))
-		wantErrorWith(t, err, "FENCED")
-		c.must(os.RemoveAll(c.dirs[i]))
-	}
-	c.start(1, 2)
-	c.settled(3)
-	if b = c.bank(); len(b.audit(0)) != 3*bankRound {
-		t.Error("acknowledged transfers are missing")
-	}
-	b.stillTransfers()
-	b.stopAndVerify()
+		// A quorum of directories has everything that was acknowledged.
+		if plan := c.recoverDirectory(c.dirs[0], c.dirs[2]); len(plan.Fenced) != 2 || slices.Contains(plan.Fenced, "n1") {
+			t.Errorf("the plan fences %v", plan.Fenced)
+		}
+		c.start(0)
+		old, err := Serve(t.Context(), c.options(1))
+		if c.procs[1] = old; err == nil {
+			select {
+			case err = <-old.Done():
+			case <-time.After(hang):
+			}
+		}
+		wantErrorWith(t, err, "replaced by granary recover")
+		c.kill(1)
+		for _, i := range []int{1, 2} {
+			_, err = Serve(t.Context(), c.options(i))
+			wantErrorWith(t, err, "FENCED")
+			c.must(os.RemoveAll(c.dirs[i]))
+		}
+		c.start(1, 2)
+		c.settled(3)
+		if b = c.bank(); len(b.audit(0)) != 3*bankRound {
+			t.Error("acknowledged transfers are missing")
+		}
+		b.stillTransfers()
+		b.stopAndVerify()
+	})
 }
 
 func TestRecoverUnevenShards(t *testing.T) {
@@ -126,7 +129,7 @@ func TestRecoverUnevenShards(t *testing.T) {
 		"missing child":         {missing: []uint64{3}, lost: 1},
 		"second survivor":       {lagging: []uint64{1}, missing: []uint64{2, 3}, second: true},
 	} {
-		t.Run(name, func(t *testing.T) {
+		simtime.Run(t, name, func(t *testing.T) {
 			s, dirs := &three{t: t}, []string{t.TempDir()}
 			if test.second {
 				dirs = append(dirs, t.TempDir())
@@ -160,13 +163,13 @@ func TestRecoverUnevenShards(t *testing.T) {
 				_, err := b.procs[0].node.Split(t.Context(), 1)
 				s.must(err)
 			}
-			at, r := time.Now(), newRepository(t)
+			at, r := time.Now(), testclient.NewRepository(t)
 			b.stillTransfers()
-			if b.backUp(r); behind {
+			if b.BackUp(r); behind {
 				_, err = r.Restore(t.Context(), backup.RestoreOptions{Dir: t.TempDir(), At: at})
 				wantErrorWith(t, err, "quorum loss")
 			}
-			b.restore(r, backup.RestoreOptions{})
+			b.Restore(r, backup.RestoreOptions{})
 			b.stopAndVerify()
 		})
 	}

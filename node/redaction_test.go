@@ -21,6 +21,7 @@ import (
 	"github.com/granary-dev/granary/internal/entry"
 	"github.com/granary-dev/granary/persistence/retention"
 	"github.com/granary-dev/granary/persistence/verify"
+	"github.com/granary-dev/granary/test/testkit/simtime"
 )
 
 // redactedText replaces erasedText, and has its length.
@@ -115,15 +116,15 @@ func (c *retaining) expectNoOriginals() {
 	c.t.Helper()
 	c.stopAndVerify()
 	for _, dir := range c.dirs {
-		c.expectErased(dir, ".sst")
-		c.expectErased(cmp.Or(c.urls[0], filepath.Join(dir, "segments")), ".seg")
+		c.ExpectErased(dir, ".sst")
+		c.ExpectErased(cmp.Or(c.urls[0], filepath.Join(dir, "segments")), ".seg")
 	}
 }
 
 func TestRedactionLeavesNoBytes(t *testing.T) {
 	t.Parallel()
 	for name, nodes := range map[string]int{"standalone": 1, "splits": 3} {
-		t.Run(name, func(t *testing.T) {
+		simtime.Run(t, name, func(t *testing.T) {
 			c := newRetaining(t, nodes, false, false)
 			keys := c.writeToRedact()
 			if nodes > 1 { // each half redacts its copy
@@ -145,48 +146,54 @@ func TestRedactionLeavesNoBytes(t *testing.T) {
 }
 
 func TestRaftSnapshotHasPendingRedactions(t *testing.T) {
-	c := newRetaining(t, 3, true, false)
-	keys := c.writeToRedact()
-	c.redact()
-	c.kill(2)
-	c.must(os.RemoveAll(c.dirs[2]))
-	c.start(2)
-	c.awaitStatus(0, "healthy: 3 nodes")
-	c.expectRedacted(keys)
-	c.verifyAndRestart()
-	c.compact()
-	c.expectNoOriginals()
+	simtime.Test(t, func(t *testing.T) {
+		c := newRetaining(t, 3, true, false)
+		keys := c.writeToRedact()
+		c.redact()
+		c.kill(2)
+		c.must(os.RemoveAll(c.dirs[2]))
+		c.start(2)
+		c.awaitStatus(0, "healthy: 3 nodes")
+		c.expectRedacted(keys)
+		c.verifyAndRestart()
+		c.compact()
+		c.expectNoOriginals()
+	})
 }
 
 func TestRetentionExpiresARecordWithAPendingRedaction(t *testing.T) {
-	c := newRetaining(t, 1, false, false)
-	keys := c.writeToRedact()
-	cutoff := timestamppb.Now()
-	c.redact()
-	c.setPolicy(&retention.Policy{Kind: "note", ExpireBefore: cutoff})
-	c.compact()
-	if messages, _ := c.messages("", codes.OK); strings.Count(messages, redactedText) != 2*len(keys) {
-		t.Errorf("the messages are %.300q", messages)
-	}
-	if history := c.history(keys[0]); strings.Contains(history, "remind") {
-		t.Errorf("the history has not expired: %.200q", history)
-	}
-	c.expectNoOriginals()
+	simtime.Test(t, func(t *testing.T) {
+		c := newRetaining(t, 1, false, false)
+		keys := c.writeToRedact()
+		cutoff := timestamppb.Now()
+		c.redact()
+		c.SetPolicy(&retention.Policy{Kind: "note", ExpireBefore: cutoff})
+		c.compact()
+		if messages, _ := c.messages("", codes.OK); strings.Count(messages, redactedText) != 2*len(keys) {
+			t.Errorf("the messages are %.300q", messages)
+		}
+		if history := c.history(keys[0]); strings.Contains(history, "remind") {
+			t.Errorf("the history has not expired: %.200q", history)
+		}
+		c.expectNoOriginals()
+	})
 }
 
 func TestVerifyFindsAMissingReplacement(t *testing.T) {
-	c := newRetaining(t, 1, false, false)
-	c.writeToRedact()
-	c.redact()
-	c.must(c.procs[0].Node().Drain(t.Context())) // it checkpoints
-	c.stopAndVerify()
-	db, err := pebble.Open(c.dirs[0], &pebble.Options{})
-	c.must(err)
-	c.must(errors.Join(db.DeleteRange([]byte{7: 1, 0x19, 2}, []byte{7: 1, 0x19, 3}, nil), db.Close()))
-	r, err := verify.Run(t.Context(), verify.Options{Dir: c.dirs[0], Catalog: c.options(0).Catalog})
-	c.must(err)
-	found := fmt.Sprint(r.Findings)
-	if !strings.Contains(found, "replacement ") || !strings.Contains(found, "is missing") {
-		t.Errorf("verify finds %s", found)
-	}
+	simtime.Test(t, func(t *testing.T) {
+		c := newRetaining(t, 1, false, false)
+		c.writeToRedact()
+		c.redact()
+		c.must(c.procs[0].Node().Drain(t.Context())) // it checkpoints
+		c.stopAndVerify()
+		db, err := pebble.Open(c.dirs[0], &pebble.Options{})
+		c.must(err)
+		c.must(errors.Join(db.DeleteRange([]byte{7: 1, 0x19, 2}, []byte{7: 1, 0x19, 3}, nil), db.Close()))
+		r, err := verify.Run(t.Context(), verify.Options{Dir: c.dirs[0], Catalog: c.options(0).Catalog})
+		c.must(err)
+		found := fmt.Sprint(r.Findings)
+		if !strings.Contains(found, "replacement ") || !strings.Contains(found, "is missing") {
+			t.Errorf("verify finds %s", found)
+		}
+	})
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/granary-dev/granary/persistence/verify"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
 	"github.com/granary-dev/granary/test/testkit"
+	"github.com/granary-dev/granary/test/testkit/simtime"
 	"github.com/granary-dev/granary/test/testkit/testnode"
 )
 
@@ -57,84 +58,88 @@ func fired(t testing.TB, n *node.Node, key string, want int) (p *probev1.Probe, 
 // TestReminderAcrossCrashes: a reminder that was acknowledged fires once although the power fails before it is due, and
 // again after it fired; one that was taken back does not.
 func TestReminderAcrossCrashes(t *testing.T) {
-	t.Parallel()
-	random := rand.New(rand.NewPCG(3, 4))
-	fs := vfs.NewCrashableMem()
-	n := testnode.Start(t, node.Options{FS: fs, Shards: 8})
-	crash := func() {
-		t.Helper()
-		crashed := fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: random.IntN(101), RNG: random})
-		n.Kill()
-		fs = crashed
-		n = testnode.Start(t, node.Options{FS: fs, Shards: 8})
-	}
-	publish(t, n, probeEvent(t, "p", &probev1.Remind{Value: 7, AfterMicros: 300_000}))
-	publish(t, n, probeEvent(t, "p", &probev1.Remind{Value: 8, AfterMicros: 300_000}), probeEvent(t, "q", &probev1.Remind{Value: 9, EveryMicros: 1_000_000}))
-	want := []uint64{7}
-	if r := publish(t, n, probeEvent(t, "p", &probev1.Forget{Value: 8})); r[0].Outcome == actors.Rejected {
-		want = append(want, 8) // a busy machine took so long that it had fired before
-	}
-	crash()
-	fired(t, n, "p", len(want))
-	crash()
-	time.Sleep(350 * time.Millisecond)
-	if s, _ := getProbe(t, n, "p"); !slices.Equal(s.Reminded, want) || s.Unexpected != 0 || s.Early != 0 || len(s.Pending) != 0 {
-		t.Errorf("%v", s)
-	}
-	if s, _ := fired(t, n, "q", 2); s.Unexpected != 0 || s.Early != 0 || len(s.Pending) != 1 {
-		t.Errorf("%v", s)
-	}
-	if got := n.Stats().Reminders; got == 0 {
-		t.Error("no firing was counted")
-	}
-	if err := n.Drain(context.Background()); err != nil {
-		t.Fatal(err)
-	}
-	if err := n.Close(); err != nil {
-		t.Fatal(err)
-	}
-	r, err := verify.Run(t.Context(), verify.Options{Dir: "data", FS: fs, Catalog: catalog.Builtin()})
-	if err != nil || len(r.Findings) != 0 || r.Records["timer"] < 3 {
-		t.Errorf("%v %v %v", err, r.Findings, r.Records)
-	}
+	simtime.Test(t, func(t *testing.T) {
+		random := rand.New(rand.NewPCG(3, 4))
+		fs := vfs.NewCrashableMem()
+		n := testnode.Start(t, node.Options{FS: fs, Shards: 8})
+		crash := func() {
+			t.Helper()
+			crashed := fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: random.IntN(101), RNG: random})
+			n.Kill()
+			fs = crashed
+			n = testnode.Start(t, node.Options{FS: fs, Shards: 8})
+		}
+		publish(t, n, probeEvent(t, "p", &probev1.Remind{Value: 7, AfterMicros: 300_000}))
+		publish(t, n, probeEvent(t, "p", &probev1.Remind{Value: 8, AfterMicros: 300_000}), probeEvent(t, "q", &probev1.Remind{Value: 9, EveryMicros: 1_000_000}))
+		want := []uint64{7}
+		if r := publish(t, n, probeEvent(t, "p", &probev1.Forget{Value: 8})); r[0].Outcome == actors.Rejected {
+			want = append(want, 8) // a busy machine took so long that it had fired before
+		}
+		crash()
+		fired(t, n, "p", len(want))
+		crash()
+		time.Sleep(350 * time.Millisecond)
+		if s, _ := getProbe(t, n, "p"); !slices.Equal(s.Reminded, want) || s.Unexpected != 0 || s.Early != 0 || len(s.Pending) != 0 {
+			t.Errorf("%v", s)
+		}
+		if s, _ := fired(t, n, "q", 2); s.Unexpected != 0 || s.Early != 0 || len(s.Pending) != 1 {
+			t.Errorf("%v", s)
+		}
+		if got := n.Stats().Reminders; got == 0 {
+			t.Error("no firing was counted")
+		}
+		if err := n.Drain(context.Background()); err != nil {
+			t.Fatal(err)
+		}
+		if err := n.Close(); err != nil {
+			t.Fatal(err)
+		}
+		r, err := verify.Run(t.Context(), verify.Options{Dir: "data", FS: fs, Catalog: catalog.Builtin()})
+		if err != nil || len(r.Findings) != 0 || r.Records["timer"] < 3 {
+			t.Errorf("%v %v %v", err, r.Findings, r.Records)
+		}
+	})
 }
 
 // TestReminderIsPunctual: on a node that has nothing else to do, a reminder is some tenths of a second late at most.
 func TestReminderIsPunctual(t *testing.T) {
-	n := testnode.Start(t, node.Options{Shards: 8})
-	defer n.Close()
-	best := time.Hour // of several: the machine of a test may be busy
-	for i := range 5 {
-		key := fmt.Sprint("p", i)
-		publish(t, n, probeEvent(t, key, &probev1.Remind{Value: 1, AfterMicros: 50_000}))
-		set := get(t, n, "probe", key)
-		_, at := fired(t, n, key, 1)
-		if set.Seq == 1 { // else it has fired, and who knows when it was set
-			best = min(best, time.Duration(at-set.Time-50_000)*time.Microsecond)
+	simtime.Test(t, func(t *testing.T) {
+		n := testnode.Start(t, node.Options{Shards: 8})
+		defer n.Close()
+		best := time.Hour // of several: the machine of a test may be busy
+		for i := range 5 {
+			key := fmt.Sprint("p", i)
+			publish(t, n, probeEvent(t, key, &probev1.Remind{Value: 1, AfterMicros: 50_000}))
+			set := get(t, n, "probe", key)
+			_, at := fired(t, n, key, 1)
+			if set.Seq == 1 { // else it has fired, and who knows when it was set
+				best = min(best, time.Duration(at-set.Time-50_000)*time.Microsecond)
+			}
 		}
-	}
-	t.Logf("%v late", best)
-	if best < 0 || best > 200*time.Millisecond {
-		t.Errorf("reminders were %v late at best", best)
-	}
+		t.Logf("%v late", best)
+		if best < 0 || best > 200*time.Millisecond {
+			t.Errorf("reminders were %v late at best", best)
+		}
+	})
 }
 
 // TestRemindersWaitForDisk: with a full disk nothing fires, and all that waited fires when there is room.
 func TestRemindersWaitForDisk(t *testing.T) {
-	t.Parallel()
-	fs := &usage{FS: vfs.NewMem()}
-	fs.free.Store(1 << 40)
-	n := testnode.Start(t, node.Options{Shards: 4, FS: fs, ReserveBytes: 1 << 20})
-	defer n.Close()
-	publish(t, n, probeEvent(t, "p", &probev1.Remind{Value: 7, AfterMicros: 1_500_000}))
-	fs.free.Store(1 << 10)
-	testkit.Eventually(t, "the disk is full", n.Store().Full)
-	time.Sleep(1_800 * time.Millisecond)
-	if s, _ := getProbe(t, n, "p"); len(s.Reminded) != 0 {
-		t.Error("a reminder fired on a full disk")
-	}
-	fs.free.Store(1 << 40)
-	fired(t, n, "p", 1)
+	simtime.Test(t, func(t *testing.T) {
+		fs := &usage{FS: vfs.NewMem()}
+		fs.free.Store(1 << 40)
+		n := testnode.Start(t, node.Options{Shards: 4, FS: fs, ReserveBytes: 1 << 20})
+		defer n.Close()
+		publish(t, n, probeEvent(t, "p", &probev1.Remind{Value: 7, AfterMicros: 1_500_000}))
+		fs.free.Store(1 << 10)
+		testkit.Eventually(t, "the disk is full", n.Store().Full)
+		time.Sleep(1_800 * time.Millisecond)
+		if s, _ := getProbe(t, n, "p"); len(s.Reminded) != 0 {
+			t.Error("a reminder fired on a full disk")
+		}
+		fs.free.Store(1 << 40)
+		fired(t, n, "p", 1)
+	})
 }
 
 var manyReminders = flag.Int("reminders", 60_000, "how many reminders are pending in TestPendingRemindersAreOnDisk")

@@ -20,6 +20,8 @@ import (
 	"github.com/granary-dev/granary/persistence/retention"
 	messagingv1 "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	"github.com/granary-dev/granary/test/testkit"
+	"github.com/granary-dev/granary/test/testkit/sample"
+	"github.com/granary-dev/granary/test/testkit/simtime"
 )
 
 const outageAge = 15 * time.Minute
@@ -38,29 +40,29 @@ func newOutageCluster(t *testing.T) appCluster {
 	c.start(0)
 	c.dial()
 	age := durationpb.New(outageAge)
-	c.apply("pay", "ttl: 15m,")
-	c.apply("tolls", "ttl: 15m,")
-	c.setPolicy(&retention.Policy{Kind: "note", MaxAge: age})
-	c.setPolicy(&retention.Policy{Stream: "notes", MaxAge: age})
-	c.createTopic(&messagingv1.Topic{Name: "orders", MaxAge: age})
-	c.createTopic(&messagingv1.Topic{Name: "jobs", Retention: messagingv1.Retention_RETENTION_UNTIL_ACKED})
-	c.subscribe("billing", "orders", "")
-	c.subscribe("workers", "jobs", "")
-	c.subscribe("readers", "notes", "")
+	c.ApplySource("pay", sample.CountingApp("pay", "ttl: 15m,"))
+	c.ApplySource("tolls", sample.CountingApp("tolls", "ttl: 15m,"))
+	c.SetPolicy(&retention.Policy{Kind: "note", MaxAge: age})
+	c.SetPolicy(&retention.Policy{Stream: "notes", MaxAge: age})
+	c.CreateTopic(&messagingv1.Topic{Name: "orders", MaxAge: age})
+	c.CreateTopic(&messagingv1.Topic{Name: "jobs", Retention: messagingv1.Retention_RETENTION_UNTIL_ACKED})
+	c.Subscribe("billing", "orders", "")
+	c.Subscribe("workers", "jobs", "")
+	c.Subscribe("readers", "notes", "")
 	for _, key := range []string{"a", "b", "c", "d"} {
 		c.write(key, "first", "second")
 		c.publishTo("orders", &messagingv1.TopicMessage{Key: key})
 		c.publishTo("jobs", &messagingv1.TopicMessage{Key: key})
-		c.send("pay", appPayment(key, key, key))
-		c.send("tolls", appPayment(key, key, key))
+		c.SendPayments("pay", sample.Payment(key, key, key))
+		c.SendPayments("tolls", sample.Payment(key, key, key))
 	}
 	c.compact()
 	ack := &messagingv1.AckRequest{Subscription: "workers"}
-	pulled := c.pull("workers", 100)
+	pulled := c.Pull("workers", 100)
 	for _, m := range pulled.Messages {
 		ack.Lease, ack.AckIds = pulled.Lease, append(ack.AckIds, m.AckId)
 	}
-	c.must(errorOf(c.subscriptions().Ack(t.Context(), ack)))
+	c.must(errorOf(c.Subscriptions().Ack(t.Context(), ack)))
 	return c
 }
 
@@ -96,25 +98,27 @@ func (c *retaining) quarantine(shard uint64) {
 }
 
 func TestErasureThatWaitsForASplitDelaysNoExpiry(t *testing.T) {
-	c := newRetaining(t, 1, false, true)
-	c.split(0, 1)
-	table := c.procs[0].node.Table()
-	available := table.Shard("", retention.Kind.Name, retention.RegistryKey)
-	var keys []string
-	for i := 0; len(keys) < 2; i++ {
-		if key := fmt.Sprint(i); table.Shard("", "note", key) == available {
-			c.write(key, "a", "b")
-			keys = append(keys, key)
+	simtime.Test(t, func(t *testing.T) {
+		c := newRetaining(t, 1, false, true)
+		c.split(0, 1)
+		table := c.procs[0].node.Table()
+		available := table.Shard("", retention.Kind.Name, retention.RegistryKey)
+		var keys []string
+		for i := 0; len(keys) < 2; i++ {
+			if key := fmt.Sprint(i); table.Shard("", "note", key) == available {
+				c.write(key, "a", "b")
+				keys = append(keys, key)
+			}
 		}
-	}
-	c.quarantine(3 - available)
-	c.delete(keys[0])
-	time.Sleep(time.Second) // the erasure becomes due
-	c.setPolicy(&retention.Policy{Kind: "note", MaxAge: durationpb.New(time.Second)})
-	c.await("history has expired", func(*Node) bool { return c.history(keys[1]) == "" })
-	if h, _ := c.procs[0].node.engine.Get(available).History(); h.ErasedThrough != 0 {
-		t.Error("the erasure was completed without the other half")
-	}
+		c.quarantine(3 - available)
+		c.delete(keys[0])
+		time.Sleep(time.Second) // the erasure becomes due
+		c.SetPolicy(&retention.Policy{Kind: "note", MaxAge: durationpb.New(time.Second)})
+		c.await("history has expired", func(*Node) bool { return c.history(keys[1]) == "" })
+		if h, _ := c.procs[0].node.engine.Get(available).History(); h.ErasedThrough != 0 {
+			t.Error("the erasure was completed without the other half")
+		}
+	})
 }
 
 func TestUnavailableShardStopsOnlyItsOwnLimits(t *testing.T) {
@@ -132,7 +136,7 @@ func TestUnavailableShardStopsOnlyItsOwnLimits(t *testing.T) {
 		{name: "subscription of a stream", grain: queue.SubscriptionKind + "/readers", unexpired: "stream"},
 		{name: "during a compaction", grain: queue.SubscriptionKind + "/workers", unexpired: "jobs", compacting: true},
 	} {
-		t.Run(test.name, func(t *testing.T) {
+		simtime.Run(t, test.name, func(t *testing.T) {
 			c := newOutageCluster(t)
 			n := c.procs[0].node
 			kind, key, _ := strings.Cut(test.grain, "/")
@@ -158,7 +162,7 @@ func TestUnavailableShardStopsOnlyItsOwnLimits(t *testing.T) {
 					return err == nil && c.now().Sub(time.UnixMicro(registry.Confirmed)) < outageAge
 				})
 			}
-			c.expect(c.unexpired(shards), test.unexpired)
+			c.Expect(c.unexpired(shards), test.unexpired)
 		})
 	}
 }

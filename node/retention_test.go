@@ -9,19 +9,19 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/granary-dev/granary/client"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/persistence/retention"
 	"github.com/granary-dev/granary/persistence/verify"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
+	"github.com/granary-dev/granary/test/testkit/simtime"
+	"github.com/granary-dev/granary/test/testkit/testclient"
+	"github.com/granary-dev/granary/test/testkit/testdisk"
 )
 
 // retainedKind puts the text of an event into every place where a grain can leave data.
@@ -46,7 +46,7 @@ var retainedKind = grains.Kind[*probev1.Reply]{Name: "note", Version: 1, Streams
 // retaining is a cluster of [retainedKind].
 type retaining struct {
 	*archiving
-	conn *grpc.ClientConn
+	testclient.Client
 }
 
 // newRetaining starts a cluster. Unless automatic, it seals, expires and erases only when it is compacted.
@@ -70,24 +70,7 @@ func newRetaining(t *testing.T, nodes int, sharedArchive, automatic bool) *retai
 	return c
 }
 
-func (c *retaining) dial() {
-	conn, err := client.Dial(c.procs[0].Addr())
-	c.must(err)
-	c.t.Cleanup(func() { _ = conn.Close() })
-	c.conn = conn
-}
-
-// retry repeats a call while the cluster is unavailable, and expects a code.
-func (c *retaining) retry(want codes.Code, call func() error) {
-	c.t.Helper()
-	err := call()
-	for start := time.Now(); status.Code(err) == codes.Unavailable && time.Since(start) < hang; err = call() {
-		time.Sleep(20 * time.Millisecond)
-	}
-	if status.Code(err) != want {
-		c.t.Fatalf("got %v, want %v", err, want)
-	}
-}
+func (c *retaining) dial() { c.Client = c.client(0) }
 
 // write uses each text as its event's id too.
 func (c *retaining) write(key string, texts ...string) {
@@ -97,8 +80,8 @@ func (c *retaining) write(key string, texts ...string) {
 		c.must(err)
 		e := &granaryv1.Event{Grain: "note/" + key, Id: text, Type: "Passed",
 			Payload: &granaryv1.Event_Protobuf{Protobuf: payload}}
-		c.retry(codes.OK, func() error {
-			_, err := granaryv1.NewEventServiceClient(c.conn).Ask(c.t.Context(), &granaryv1.AskRequest{Event: e})
+		c.Retry(codes.OK, func() error {
+			_, err := granaryv1.NewEventServiceClient(c.Conn).Ask(c.t.Context(), &granaryv1.AskRequest{Event: e})
 			if strings.Contains(fmt.Sprint(err), text) && strings.Contains(text, " ") { // the handler's own error
 				return nil
 			}
@@ -113,8 +96,8 @@ func (c *retaining) state(key string, seq uint64, want codes.Code) (text string)
 	if seq != 0 {
 		req.At = &granaryv1.GetRequest_AtSeq{AtSeq: seq}
 	}
-	c.retry(want, func() error {
-		r, err := granaryv1.NewGrainServiceClient(c.conn).Get(c.t.Context(), req)
+	c.Retry(want, func() error {
+		r, err := granaryv1.NewGrainServiceClient(c.Conn).Get(c.t.Context(), req)
 		text = r.GetJson().GetFields()["by"].GetStringValue()
 		return err
 	})
@@ -123,8 +106,8 @@ func (c *retaining) state(key string, seq uint64, want codes.Code) (text string)
 
 func (c *retaining) history(key string) (texts string) {
 	c.t.Helper()
-	c.retry(codes.OK, func() error {
-		r, err := granaryv1.NewGrainServiceClient(c.conn).History(c.t.Context(),
+	c.Retry(codes.OK, func() error {
+		r, err := granaryv1.NewGrainServiceClient(c.Conn).History(c.t.Context(),
 			&granaryv1.HistoryRequest{Grain: "note/" + key})
 		for _, record := range r.GetRecords() {
 			texts += record.GetPayload().GetFields()["token"].GetStringValue()
@@ -142,8 +125,8 @@ func (c *retaining) messages(from string, want codes.Code) (texts, position stri
 	if from != "" {
 		req.From = &granaryv1.SubscribeRequest_Position{Position: from}
 	}
-	c.retry(want, func() error {
-		stream, err := granaryv1.NewStreamServiceClient(c.conn).Subscribe(c.t.Context(), req)
+	c.Retry(want, func() error {
+		stream, err := granaryv1.NewStreamServiceClient(c.Conn).Subscribe(c.t.Context(), req)
 		for texts = ""; err == nil; {
 			var r *granaryv1.SubscribeResponse
 			if r, err = stream.Recv(); errors.Is(err, io.EOF) {
@@ -159,12 +142,6 @@ func (c *retaining) messages(from string, want codes.Code) (texts, position stri
 	return texts, position
 }
 
-func (c *retaining) setPolicy(p *retention.Policy) {
-	c.t.Helper()
-	_, err := granaryv1.NewRetentionServiceClient(c.conn).SetPolicy(c.t.Context(), &granaryv1.SetPolicyRequest{Policy: p})
-	c.must(err)
-}
-
 func (c *retaining) stopAndVerify() {
 	c.t.Helper()
 	for i := range c.procs {
@@ -172,85 +149,82 @@ func (c *retaining) stopAndVerify() {
 	}
 	for i, dir := range c.dirs {
 		o := c.options(i)
-		r, err := verify.Run(c.t.Context(), verify.Options{Dir: dir, Archive: o.Archive.Shared, Catalog: o.Catalog})
-		if c.must(err); !r.OK() {
-			c.t.Errorf("verify of node %d: %v", i+1, r.Findings)
-		}
-	}
-}
-
-func (c *retaining) expect(got, want string) {
-	c.t.Helper()
-	if got != want {
-		c.t.Errorf("got %q, want %q", got, want)
+		c.Verify(verify.Options{Dir: dir, Archive: o.Archive.Shared, Catalog: o.Catalog})
 	}
 }
 
 func TestRetentionExpiresHistoryAndMessages(t *testing.T) {
-	c := newRetaining(t, 1, false, false)
-	c.write("1", "a")
-	_, lagging := c.messages("", codes.OK)
-	c.write("1", "b", "c")
-	c.write("2", "x", "y")
-	_, current := c.messages("", codes.OK)
-	c.setPolicy(&retention.Policy{Kind: "note", LatestPerKey: true})
-	c.compact()
-	c.expect(c.history("1"), "c")
+	simtime.Test(t, func(t *testing.T) {
+		c := newRetaining(t, 1, false, false)
+		c.write("1", "a")
+		_, lagging := c.messages("", codes.OK)
+		c.write("1", "b", "c")
+		c.write("2", "x", "y")
+		_, current := c.messages("", codes.OK)
+		c.SetPolicy(&retention.Policy{Kind: "note", LatestPerKey: true})
+		c.compact()
+		c.Expect(c.history("1"), "c")
 
-	cutoff := timestamppb.Now()
-	c.write("1", "d", "e")
-	c.setPolicy(&retention.Policy{Kind: "note", ExpireBefore: cutoff})
-	c.compact()
-	c.stopAndVerify()
-	c.start(0)
-	c.dial()
-	c.expect(c.history("1")+c.history("2"), "de")
-	c.expect(c.state("1", 0, codes.OK)+c.state("2", 0, codes.OK), "abcdexy")
-	c.expect(c.state("1", 4, codes.OK), "abcd")
-	c.state("1", 2, codes.OutOfRange)
-	texts, _ := c.messages("", codes.OK)
-	c.expect(texts, "abcxyde")
+		cutoff := timestamppb.Now()
+		c.write("1", "d", "e")
+		c.SetPolicy(&retention.Policy{Kind: "note", ExpireBefore: cutoff})
+		c.compact()
+		c.stopAndVerify()
+		c.start(0)
+		c.dial()
+		c.Expect(c.history("1")+c.history("2"), "de")
+		c.Expect(c.state("1", 0, codes.OK)+c.state("2", 0, codes.OK), "abcdexy")
+		c.Expect(c.state("1", 4, codes.OK), "abcd")
+		c.state("1", 2, codes.OutOfRange)
+		texts, _ := c.messages("", codes.OK)
+		c.Expect(texts, "abcxyde")
 
-	c.setPolicy(&retention.Policy{Stream: "notes", LatestPerKey: true})
-	c.compact()
-	texts, _ = c.messages(lagging, codes.OK)
-	c.expect(texts, "ye")
-	c.expect(c.state("1", 4, codes.OK), "abcd") // replay does not miss the dropped message
+		c.SetPolicy(&retention.Policy{Stream: "notes", LatestPerKey: true})
+		c.compact()
+		texts, _ = c.messages(lagging, codes.OK)
+		c.Expect(texts, "ye")
+		c.Expect(c.state("1", 4, codes.OK), "abcd") // replay does not miss the dropped message
 
-	c.setPolicy(&retention.Policy{Stream: "notes", ExpireBefore: cutoff})
-	c.compact()
-	c.messages(lagging, codes.OutOfRange)
-	for _, from := range []string{"", current} {
-		texts, _ = c.messages(from, codes.OK)
-		c.expect(texts, "e")
-	}
-	c.stopAndVerify()
+		c.SetPolicy(&retention.Policy{Stream: "notes", ExpireBefore: cutoff})
+		c.compact()
+		c.messages(lagging, codes.OutOfRange)
+		for _, from := range []string{"", current} {
+			texts, _ = c.messages(from, codes.OK)
+			c.Expect(texts, "e")
+		}
+		c.stopAndVerify()
+	})
 }
 
 func TestRetentionCutsWithinASegment(t *testing.T) {
-	c := newRetaining(t, 1, false, false)
-	c.write("1", "a", "b")
-	cutoff := timestamppb.Now()
-	c.write("2", "x")
-	c.setPolicy(&retention.Policy{Kind: "note", ExpireBefore: cutoff})
-	c.setPolicy(&retention.Policy{Stream: "notes", ExpireBefore: cutoff})
-	c.compact()
-	texts, _ := c.messages("", codes.OK)
-	c.expect(texts, "x")
-	c.expect(c.history("1")+c.history("2"), "x")
-	c.expect(c.state("1", 0, codes.OK), "ab")
-	c.stopAndVerify()
+	simtime.Test(t, func(t *testing.T) {
+		c := newRetaining(t, 1, false, false)
+		c.write("1", "a", "b")
+		cutoff := timestamppb.Now()
+		c.write("2", "x")
+		c.SetPolicy(&retention.Policy{Kind: "note", ExpireBefore: cutoff})
+		c.SetPolicy(&retention.Policy{Stream: "notes", ExpireBefore: cutoff})
+		c.compact()
+		texts, _ := c.messages("", codes.OK)
+		c.Expect(texts, "x")
+		c.Expect(c.history("1")+c.history("2"), "x")
+		c.Expect(c.state("1", 0, codes.OK), "ab")
+		c.stopAndVerify()
+	})
 }
 
 func TestRetentionRunsByItself(t *testing.T) {
-	c := newRetaining(t, 1, false, true)
-	c.setPolicy(&retention.Policy{Kind: "note", MaxAge: durationpb.New(time.Second), IdleTtl: durationpb.New(time.Second)})
-	c.write("kept", "remind "+keptText)
-	c.write(erasedKey, erasedText)
-	c.await("history has expired", func(*Node) bool { return c.history("kept") == "" })
-	c.await("the idle grain is erased", func(*Node) bool {
-		found, err := filesWith(t.Context(), c.dirs[0], erasedText)
-		return err == nil && len(found) == 0 && c.state(erasedKey, 0, codes.OK) == ""
+	simtime.Test(t, func(t *testing.T) {
+		c := newRetaining(t, 1, false, true)
+		c.SetPolicy(&retention.Policy{Kind: "note", MaxAge: durationpb.New(time.Second),
+			IdleTtl: durationpb.New(time.Second)})
+		c.write("kept", "remind "+keptText)
+		c.write(erasedKey, erasedText)
+		c.await("history has expired", func(*Node) bool { return c.history("kept") == "" })
+		c.await("the idle grain is erased", func(*Node) bool {
+			found, err := testdisk.FilesWith(t.Context(), c.dirs[0], erasedText)
+			return err == nil && len(found) == 0 && c.state(erasedKey, 0, codes.OK) == ""
+		})
+		c.Expect(c.state("kept", 0, codes.OK), "remind "+keptText)
 	})
-	c.expect(c.state("kept", 0, codes.OK), "remind "+keptText)
 }

@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/granary-dev/granary/client"
 	"github.com/granary-dev/granary/cluster/placement"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
+	"github.com/granary-dev/granary/test/testkit/testclient"
 )
 
 var (
@@ -48,7 +48,7 @@ func (c *three) flow(nodes ...int) *stream {
 	for _, i := range nodes {
 		list = append(list, c.procs[i].Addr())
 	}
-	conn, err := client.Dial(strings.Join(list, ","))
+	conn, err := testclient.Dial(strings.Join(list, ","))
 	if err != nil {
 		c.t.Fatal(err)
 	}

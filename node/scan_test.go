@@ -18,6 +18,7 @@ import (
 	"github.com/granary-dev/granary/persistence/retention"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
+	"github.com/granary-dev/granary/test/testkit/simtime"
 )
 
 // tallyHandlers append each token to the state and add weight to its count. Version 1 rejects "reject".
@@ -86,7 +87,7 @@ func (c *tallies) sendAs(id, token string, keys []string) {
 				Type: "Passed", Payload: &granaryv1.Event_Protobuf{Protobuf: payload}})
 		}
 		c.await("the batch is committed", func(*Node) bool {
-			res, err := granaryv1.NewEventServiceClient(c.conn).Publish(c.t.Context(), req)
+			res, err := granaryv1.NewEventServiceClient(c.Conn).Publish(c.t.Context(), req)
 			for _, r := range res.GetResults() {
 				if r.Seq == 0 {
 					return false
@@ -173,93 +174,97 @@ var (
 )
 
 func TestScanThroughSplitsAndFailures(t *testing.T) {
-	c, keys := newTallies(t, 3), numberedKeys(7000) // several pages of states and of events
-	for _, token := range []string{"a", "b", "c", "d", "e"} {
-		c.send(token, keys...)
-	}
-	c.expectRows(allEvents, func() {
-		c.expectRows(allStates, func() { c.split(0, 1) }, "abcde5", keys...)
-	}, "abcde", keys...)
-	c.expectRows(allEvents, func() { c.kill(2) }, "abcde", keys...)
+	simtime.Test(t, func(t *testing.T) {
+		c, keys := newTallies(t, 3), numberedKeys(7000) // several pages of states and of events
+		for _, token := range []string{"a", "b", "c", "d", "e"} {
+			c.send(token, keys...)
+		}
+		c.expectRows(allEvents, func() {
+			c.expectRows(allStates, func() { c.split(0, 1) }, "abcde5", keys...)
+		}, "abcde", keys...)
+		c.expectRows(allEvents, func() { c.kill(2) }, "abcde", keys...)
 
-	c.kill(1)
-	impatient := c.scanner()
-	impatient.RetryFor = time.Millisecond
-	if err := c.scanError(impatient, allStates); err.Code != codes.Unavailable ||
-		!strings.Contains(err.Message, "shard ") {
-		t.Errorf("without a quorum: %v", err)
-	}
+		c.kill(1)
+		impatient := c.scanner()
+		impatient.RetryFor = time.Millisecond
+		if err := c.scanError(impatient, allStates); err.Code != codes.Unavailable ||
+			!strings.Contains(err.Message, "shard ") {
+			t.Errorf("without a quorum: %v", err)
+		}
+	})
 }
 
 func TestScanSelects(t *testing.T) {
-	c, keys := newTallies(t, 1), numberedKeys(2500)
-	c.send("a", keys...)
-	c.send("b", keys...)
-	at := c.moment()
-	for _, token := range []string{"c", "reject", "fail", "d"} {
-		c.send(token, keys[:1500]...)
-	}
-	c.send("x", "late", "deleted")
-	c.delete("deleted")
-	check := func() {
-		t.Helper()
-		one, twelves := scan.Key("12"), []string{"120", "1200", "1201", "1202"}
-		some := scan.KeyRange{From: "120", To: "1203"}
-		c.expectRows(scan.Request{Source: scan.States, Name: "note", At: at}, nil, "ab2", keys...)
-		c.expectRows(scan.Request{Source: scan.Events, Name: "note", At: at}, nil, "ab", keys...)
-		for _, tc := range []struct {
-			request scan.Request
-			want    string
-		}{
-			{scan.Request{Source: scan.States}, "abcd4"},
-			{scan.Request{Source: scan.States, At: at}, "ab2"},
-			{scan.Request{Source: scan.States, Project: true, Fields: []int32{byField}}, "abcd0"},
-			{scan.Request{Source: scan.Events}, "abcreject?fail!d"},
-			{scan.Request{Source: scan.Events, Time: scan.Interval{From: at + 1}}, "creject?fail!d"},
-			{scan.Request{Source: scan.Events, EventTime: scan.Interval{To: (at + 1) * 1000}}, "ab"},
-			{scan.Request{Source: scan.Replies}, "a1ab2abc3abcd4"},
-			{scan.Request{Source: scan.Messages, Name: "notes"}, "abcd"},
-		} {
-			if tc.request.Name == "" {
-				tc.request.Name = "note"
-			}
-			tc.request.Keys = one
-			c.expectRows(tc.request, nil, tc.want, "12")
-			tc.request.Keys = some
-			c.expectRows(tc.request, nil, tc.want, twelves...)
+	simtime.Test(t, func(t *testing.T) {
+		c, keys := newTallies(t, 1), numberedKeys(2500)
+		c.send("a", keys...)
+		c.send("b", keys...)
+		at := c.moment()
+		for _, token := range []string{"c", "reject", "fail", "d"} {
+			c.send(token, keys[:1500]...)
 		}
-		c.expectRows(scan.Request{Source: scan.Events, Name: "note", Types: []string{"other.Type"}}, nil, "")
-		for _, r := range []scan.Request{allStates, allEvents} {
-			if got := c.rows(r, nil); len(got) != len(keys)+1 || got["deleted"] != "" {
-				t.Errorf("%+v: %d keys, and the deleted grain has %q", r, len(got), got["deleted"])
+		c.send("x", "late", "deleted")
+		c.delete("deleted")
+		check := func() {
+			t.Helper()
+			one, twelves := scan.Key("12"), []string{"120", "1200", "1201", "1202"}
+			some := scan.KeyRange{From: "120", To: "1203"}
+			c.expectRows(scan.Request{Source: scan.States, Name: "note", At: at}, nil, "ab2", keys...)
+			c.expectRows(scan.Request{Source: scan.Events, Name: "note", At: at}, nil, "ab", keys...)
+			for _, tc := range []struct {
+				request scan.Request
+				want    string
+			}{
+				{scan.Request{Source: scan.States}, "abcd4"},
+				{scan.Request{Source: scan.States, At: at}, "ab2"},
+				{scan.Request{Source: scan.States, Project: true, Fields: []int32{byField}}, "abcd0"},
+				{scan.Request{Source: scan.Events}, "abcreject?fail!d"},
+				{scan.Request{Source: scan.Events, Time: scan.Interval{From: at + 1}}, "creject?fail!d"},
+				{scan.Request{Source: scan.Events, EventTime: scan.Interval{To: (at + 1) * 1000}}, "ab"},
+				{scan.Request{Source: scan.Replies}, "a1ab2abc3abcd4"},
+				{scan.Request{Source: scan.Messages, Name: "notes"}, "abcd"},
+			} {
+				if tc.request.Name == "" {
+					tc.request.Name = "note"
+				}
+				tc.request.Keys = one
+				c.expectRows(tc.request, nil, tc.want, "12")
+				tc.request.Keys = some
+				c.expectRows(tc.request, nil, tc.want, twelves...)
+			}
+			c.expectRows(scan.Request{Source: scan.Events, Name: "note", Types: []string{"other.Type"}}, nil, "")
+			for _, r := range []scan.Request{allStates, allEvents} {
+				if got := c.rows(r, nil); len(got) != len(keys)+1 || got["deleted"] != "" {
+					t.Errorf("%+v: %d keys, and the deleted grain has %q", r, len(got), got["deleted"])
+				}
 			}
 		}
-	}
-	// The node reads the policies in the background, which must not count as an activation.
-	policies := granaryv1.NewRetentionServiceClient(c.conn)
-	c.must(errorOf(policies.ListPolicies(t.Context(), &granaryv1.ListPoliciesRequest{})))
-	before := c.procs[0].node.Stats()
-	check()
-	if after := c.procs[0].node.Stats(); after.Activations != before.Activations || before.Passivations == 0 ||
-		after.Bytes > before.Bytes {
-		t.Errorf("scans changed the grains in memory: %+v, then %+v", before, after)
-	}
-	c.compact()
-	check()
+		// The node reads the policies in the background, which must not count as an activation.
+		policies := granaryv1.NewRetentionServiceClient(c.Conn)
+		c.must(errorOf(policies.ListPolicies(t.Context(), &granaryv1.ListPoliciesRequest{})))
+		before := c.procs[0].node.Stats()
+		check()
+		if after := c.procs[0].node.Stats(); after.Activations != before.Activations || before.Passivations == 0 ||
+			after.Bytes > before.Bytes {
+			t.Errorf("scans changed the grains in memory: %+v, then %+v", before, after)
+		}
+		c.compact()
+		check()
 
-	future := scan.Request{Source: scan.States, Name: "note", At: time.Now().Add(time.Hour).UnixMicro()}
-	c.expect(c.scanError(c.scanner(), future).Reason, answer.InvalidTime)
+		future := scan.Request{Source: scan.States, Name: "note", At: time.Now().Add(time.Hour).UnixMicro()}
+		c.Expect(c.scanError(c.scanner(), future).Reason, answer.InvalidTime)
 
-	cutoff := c.moment()
-	c.send("e", "12")
-	c.setPolicy(&retention.Policy{Kind: "note", ExpireBefore: timestamppb.New(time.UnixMicro(cutoff + 1))})
-	c.compact()
-	c.expect(c.scanError(c.scanner(), scan.Request{Source: scan.States, Name: "note", At: at}).Reason,
-		answer.HistoryExpired)
-	one := scan.Request{Source: scan.Events, Name: "note", Keys: scan.Key("12")}
-	if all, single := c.rows(allEvents, nil), c.rows(one, nil); !maps.Equal(all, single) || all["12"] != "e" {
-		t.Errorf("after expiry, %d keys have events; key 12 has %q, or alone %q", len(all), all["12"], single["12"])
-	}
+		cutoff := c.moment()
+		c.send("e", "12")
+		c.SetPolicy(&retention.Policy{Kind: "note", ExpireBefore: timestamppb.New(time.UnixMicro(cutoff + 1))})
+		c.compact()
+		c.Expect(c.scanError(c.scanner(), scan.Request{Source: scan.States, Name: "note", At: at}).Reason,
+			answer.HistoryExpired)
+		one := scan.Request{Source: scan.Events, Name: "note", Keys: scan.Key("12")}
+		if all, single := c.rows(allEvents, nil), c.rows(one, nil); !maps.Equal(all, single) || all["12"] != "e" {
+			t.Errorf("after expiry, %d keys have events; key 12 has %q, or alone %q", len(all), all["12"], single["12"])
+		}
+	})
 }
 
 var byField = int32((&probev1.Reply{}).ProtoReflect().Descriptor().Fields().ByName("by").Number())

@@ -16,57 +16,48 @@ import (
 	"github.com/granary-dev/granary/persistence/verify"
 	metav1 "github.com/granary-dev/granary/proto/granary/meta/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
-	"github.com/granary-dev/granary/test/testkit"
+	"github.com/granary-dev/granary/test/testkit/simtime"
 )
 
 // split splits a shard by some node, and returns the new one.
 func (c *three) split(by int, shard uint64) (created uint64) {
 	c.t.Helper()
-	ctx, cancel := context.WithTimeout(c.t.Context(), hang)
-	defer cancel()
-	testkit.SucceedsSoon(c.t, func() error {
-		r, err := c.cluster(by).SplitShard(ctx, &granaryv1.SplitShardRequest{Shard: shard})
-		if err != nil && status.Code(err) != codes.Aborted { // else this node has not heard yet that all is well
-			c.t.Fatal(err)
-		}
-		created = r.GetNewShard()
-		return err
-	})
-	return created
+	return c.client(by).Split(shard)
 }
 
 // TestSplitIsToldByOthers: that a shard was split is known to all, though its leader never tells it: it may have got the shard by an image
 // from behind the split.
 func TestSplitIsToldByOthers(t *testing.T) {
-	t.Parallel()
-	c := newThree(t, 3, 2)
-	c.start(0, 1, 2)
-	c.settled(3)
-	c.await("shard 1 has its preferred leader", func(n *Node) bool {
-		id, _ := n.dir.Leader(1)
-		return id == n.dir.Placement().Shard(1).Preferred
-	})
-	id, _ := c.procs[0].node.dir.Leader(1)
-	var leader, other *Node
-	for _, p := range c.procs {
-		if p.node.engine.Node == id {
-			leader = p.node
-		} else {
-			other = p.node // a node that has left cannot forward commands
+	simtime.Test(t, func(t *testing.T) {
+		c := newThree(t, 3, 2)
+		c.start(0, 1, 2)
+		c.settled(3)
+		c.await("shard 1 has its preferred leader", func(n *Node) bool {
+			id, _ := n.dir.Leader(1)
+			return id == n.dir.Placement().Shard(1).Preferred
+		})
+		id, _ := c.procs[0].node.dir.Leader(1)
+		var leader, other *Node
+		for _, p := range c.procs {
+			if p.node.engine.Node == id {
+				leader = p.node
+			} else {
+				other = p.node // a node that has left cannot forward commands
+			}
 		}
-	}
-	leader.cluster.net.Left.Store(true) // stops its reconciler, so the split is written here
-	cmd := &metav1.Command{What: &metav1.Command_SplitShard{SplitShard: &metav1.SplitShard{Shard: 1}}}
-	ctx, cancel := context.WithTimeout(t.Context(), hang)
-	defer cancel()
-	if r, err := other.cluster.net.Propose(ctx, cmd); err != nil || r.GetValue() != 3 {
-		t.Fatal(r, err)
-	}
-	c.await("the split is wished", func(n *Node) bool { return n.dir.Placement().Parting() != nil })
-	table := leader.dir.Placement()
-	wish := table.Parting()
-	leader.engine.Get(1).Post(actors.Split{Shard: wish.Gives, First: wish.FirstHash, Middle: wish.GivesFrom, Last: table.LastHash(wish)})
-	c.await("the split is told", func(n *Node) bool { return n.dir.Placement().Shard(3) != nil })
+		leader.cluster.net.Left.Store(true) // stops its reconciler, so the split is written here
+		cmd := &metav1.Command{What: &metav1.Command_SplitShard{SplitShard: &metav1.SplitShard{Shard: 1}}}
+		ctx, cancel := context.WithTimeout(t.Context(), hang)
+		defer cancel()
+		if r, err := other.cluster.net.Propose(ctx, cmd); err != nil || r.GetValue() != 3 {
+			t.Fatal(r, err)
+		}
+		c.await("the split is wished", func(n *Node) bool { return n.dir.Placement().Parting() != nil })
+		table := leader.dir.Placement()
+		wish := table.Parting()
+		leader.engine.Get(1).Post(actors.Split{Shard: wish.Gives, First: wish.FirstHash, Middle: wish.GivesFrom, Last: table.LastHash(wish)})
+		c.await("the split is told", func(n *Node) bool { return n.dir.Placement().Shard(3) != nil })
+	})
 }
 
 // TestSplitShard: shards of a cluster are split, and the halves of them, under a steady stream of calls of which none fails: with all nodes

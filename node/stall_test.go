@@ -13,6 +13,7 @@ import (
 
 	"github.com/granary-dev/granary/cluster/placement/leadership"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
+	"github.com/granary-dev/granary/test/testkit/simtime"
 )
 
 // The tests of package multiraft check the time limits.
@@ -43,25 +44,26 @@ func TestStalledDiskLeadsNothing(t *testing.T) {
 
 // The node only records its delays, so that they can exceed those of any busy machine. Package chaos causes real ones.
 func TestSlowNodeLeadsNothingUntilItRecovers(t *testing.T) {
-	t.Parallel()
-	c := newThree(t, 3, 4)
-	c.start(0, 1, 2)
-	c.level(3)
-	slow := c.procs[0].node
-	c.await("the slow node is named, leads nothing, and alone is not ready", func(n *Node) bool {
-		slow.engine.Slowness.Note(leadership.Write, time.Minute)
-		health := n.admin.View().Health()
-		named := strings.Contains(health.Sentence, "(n1) is unfit to lead: it is slow")
-		return named && health.Survives == 0 && slow.led() == 0 && (n.Ready() != nil) == (n == slow)
-	})
-	says(t, fmt.Sprint(slow.Ready()), "its disk writes take 1m0s")
-	c.count(1, 0, 20)
+	simtime.Test(t, func(t *testing.T) {
+		c := newThree(t, 3, 4)
+		c.start(0, 1, 2)
+		c.level(3)
+		slow := c.procs[0].node
+		c.await("the slow node is named, leads nothing, and alone is not ready", func(n *Node) bool {
+			slow.engine.Slowness.Note(leadership.Write, time.Minute)
+			health := n.admin.View().Health()
+			named := strings.Contains(health.Sentence, "(n1) is unfit to lead: it is slow")
+			return named && health.Survives == 0 && slow.led() == 0 && (n.Ready() != nil) == (n == slow)
+		})
+		says(t, fmt.Sprint(slow.Ready()), "its disk writes take 1m0s")
+		c.count(1, 0, 20)
 
-	c.level(3)
-	c.await("every node is ready", func(n *Node) bool { return n.Ready() == nil })
-	if got := c.total(0); got != 20 {
-		t.Errorf("%d of 20 acknowledged events", got)
-	}
+		c.level(3)
+		c.await("every node is ready", func(n *Node) bool { return n.Ready() == nil })
+		if got := c.total(0); got != 20 {
+			t.Errorf("%d of 20 acknowledged events", got)
+		}
+	})
 }
 
 // Pebble's metrics wait for a sync of its MANIFEST. The status and the health checks must not.

@@ -6,6 +6,8 @@ import (
 	"os"
 	"testing"
 	"time"
+
+	"github.com/granary-dev/granary/test/testkit/simtime"
 )
 
 // runStandalone publishes events to a standalone node, stops it and returns how many it has.
@@ -24,8 +26,7 @@ func (c *three) runStandalone(i, events int) int {
 func TestStandaloneNodeGrowsIntoACluster(t *testing.T) {
 	t.Parallel()
 	for _, expect := range []int{0, 3} {
-		t.Run(fmt.Sprint("bootstrap_expect=", expect), func(t *testing.T) {
-			t.Parallel()
+		simtime.Run(t, fmt.Sprint("bootstrap_expect=", expect), func(t *testing.T) {
 			c := newThree(t, 3, 2)
 			c.change = func(_ int, o *ProcessOptions) { o.Cluster.Expect = expect }
 			c.runStandalone(0, 100)
@@ -46,16 +47,17 @@ func TestStandaloneNodeGrowsIntoACluster(t *testing.T) {
 }
 
 func TestStandaloneDataIsNotMerged(t *testing.T) {
-	t.Parallel()
-	c := newThree(t, 2, 2)
-	c.runStandalone(0, 10)
-	c.must(os.CopyFS(c.dirs[1], os.DirFS(c.dirs[0]))) // gossip hides the original behind a copy with more starts
-	c.runStandalone(1, 10)
-	c.start(0)
-	says(t, refused(t, c.options(1)), "standalone node's data", c.gossip[0], "already belongs to a cluster")
-	if first, second := c.total(0), c.runStandalone(1, 0); first != 10 || second != 20 {
-		t.Errorf("the nodes have %d and %d events, want 10 and 20", first, second)
-	}
+	simtime.Test(t, func(t *testing.T) {
+		c := newThree(t, 2, 2)
+		c.runStandalone(0, 10)
+		c.must(os.CopyFS(c.dirs[1], os.DirFS(c.dirs[0]))) // gossip hides the original behind a copy with more starts
+		c.runStandalone(1, 10)
+		c.start(0)
+		says(t, refused(t, c.options(1)), "standalone node's data", c.gossip[0], "already belongs to a cluster")
+		if first, second := c.total(0), c.runStandalone(1, 0); first != 10 || second != 20 {
+			t.Errorf("the nodes have %d and %d events, want 10 and 20", first, second)
+		}
+	})
 }
 
 // A silent seed keeps the node with the data from bootstrapping for seconds, while the empty nodes have enough votes.
@@ -81,11 +83,12 @@ func TestEmptyNodesWaitForStandaloneData(t *testing.T) {
 }
 
 func TestRefusedNodeJoinsUnderAnotherName(t *testing.T) {
-	t.Parallel()
-	c := founded(t, 2)
-	o := c.options(1)
-	o.Cluster.NodeName, o.Cluster.namePatience = "n1", time.Millisecond
-	says(t, refused(t, o), "choose another name")
-	c.start(1)
-	c.await("n2 is a member", func(n *Node) bool { return n.dir.Placement().Named("n2") != nil })
+	simtime.Test(t, func(t *testing.T) {
+		c := founded(t, 2)
+		o := c.options(1)
+		o.Cluster.NodeName, o.Cluster.namePatience = "n1", time.Millisecond
+		says(t, refused(t, o), "choose another name")
+		c.start(1)
+		c.await("n2 is a member", func(n *Node) bool { return n.dir.Placement().Named("n2") != nil })
+	})
 }

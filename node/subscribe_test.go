@@ -16,6 +16,8 @@ import (
 	"github.com/granary-dev/granary/grains/catalog"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
+	"github.com/granary-dev/granary/test/testkit/simtime"
+	"github.com/granary-dev/granary/test/testkit/testclient"
 )
 
 func probes(t testing.TB, fs vfs.FS, listen string) *Process {
@@ -47,74 +49,80 @@ func kill(t testing.TB, p *Process, fs *vfs.MemFS, rng *rand.Rand) *vfs.MemFS {
 // TestSubscriptionOutlivesCrashes publishes while clients read, and kills the node under them again and again: each of them
 // sees every item once, those of a grain in order, and what they saw is what the histories of the grains hold.
 func TestSubscriptionOutlivesCrashes(t *testing.T) {
-	const grains, rounds = 5, 4
-	rng := rand.New(rand.NewPCG(1, 1))
-	fs := vfs.NewCrashableMem()
-	p := probes(t, fs, "127.0.0.1:0")
-	addr := p.Addr()
-	conn, err := client.Dial(addr)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
-	defer cancel()
-
-	stream := &granaryv1.SubscribeRequest{Source: &granaryv1.SubscribeRequest_Stream{Stream: "probe.values"},
-		From: &granaryv1.SubscribeRequest_Start{Start: granaryv1.SubscribeStart_SUBSCRIBE_START_BEGINNING}, Format: granaryv1.StateFormat_STATE_FORMAT_PROTOBUF}
-	kind := proto.CloneOf(stream)
-	kind.Source = &granaryv1.SubscribeRequest_Kind{Kind: "probe"}
-	values, records := collect(ctx, conn, stream), collect(ctx, conn, kind)
-
-	events := granaryv1.NewEventServiceClient(conn)
-	number := uint64(0)
-	for round := range rounds {
-		for range 60 {
-			number++
-			msg := &probev1.Announce{Value: number, Times: uint32(rng.IntN(4))}
-			if rng.IntN(10) == 0 {
-				msg.Times = 1000 // refused: a void record
-			}
-			payload, err := msg.MarshalVT()
-			if err != nil {
-				t.Fatal(err)
-			}
-			if _, err := events.Publish(ctx, &granaryv1.PublishRequest{Events: []*granaryv1.Event{{Grain: fmt.Sprintf("probe/%d", number%grains), Type: "Announce",
-				Id: fmt.Sprint(number), Payload: &granaryv1.Event_Protobuf{Protobuf: payload}}}}, grpc.WaitForReady(true)); err != nil {
-				t.Fatal(err)
-			}
-		}
-		if round < rounds-1 {
-			fs = kill(t, p, fs, rng)
-			p = probes(t, fs, addr)
-		}
-	}
-	defer func() {
-		if err := p.Shutdown(context.Background()); err != nil {
-			t.Error(err)
-		}
-	}()
-
-	var wantValues, wantRecords []string
-	histories := granaryv1.NewGrainServiceClient(conn)
-	for g := range grains {
-		grain := fmt.Sprintf("probe/%d", g)
-		h, err := histories.History(ctx, &granaryv1.HistoryRequest{Grain: grain, PageSize: 1000, Format: granaryv1.StateFormat_STATE_FORMAT_PROTOBUF}, grpc.WaitForReady(true))
+	simtime.Test(t, func(t *testing.T) {
+		const grains, rounds = 5, 4
+		rng := rand.New(rand.NewPCG(1, 1))
+		fs := vfs.NewCrashableMem()
+		p := probes(t, fs, simtime.Host(t)+":0")
+		addr := p.Addr()
+		conn, err := testclient.Dial(addr)
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, r := range h.Records {
-			wantRecords = append(wantRecords, recordText(grain, r))
-			for i, e := range r.Effects {
-				wantValues = append(wantValues, messageText(grain, r.Seq, uint32(i), e.GetPublish().GetPayloadProtobuf()))
+		defer conn.Close()
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+		defer cancel()
+
+		stream := &granaryv1.SubscribeRequest{Source: &granaryv1.SubscribeRequest_Stream{Stream: "probe.values"},
+			From:   &granaryv1.SubscribeRequest_Start{Start: granaryv1.SubscribeStart_SUBSCRIBE_START_BEGINNING},
+			Format: granaryv1.StateFormat_STATE_FORMAT_PROTOBUF}
+		kind := proto.CloneOf(stream)
+		kind.Source = &granaryv1.SubscribeRequest_Kind{Kind: "probe"}
+		values, records := collect(ctx, conn, stream), collect(ctx, conn, kind)
+
+		events := granaryv1.NewEventServiceClient(conn)
+		number := uint64(0)
+		for round := range rounds {
+			for range 60 {
+				number++
+				msg := &probev1.Announce{Value: number, Times: uint32(rng.IntN(4))}
+				if rng.IntN(10) == 0 {
+					msg.Times = 1000 // refused: a void record
+				}
+				payload, err := msg.MarshalVT()
+				if err != nil {
+					t.Fatal(err)
+				}
+				if _, err := events.Publish(ctx, &granaryv1.PublishRequest{Events: []*granaryv1.Event{{
+					Grain: fmt.Sprintf("probe/%d", number%grains), Type: "Announce",
+					Id: fmt.Sprint(number), Payload: &granaryv1.Event_Protobuf{Protobuf: payload}}}},
+					grpc.WaitForReady(true)); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if round < rounds-1 {
+				fs = kill(t, p, fs, rng)
+				p = probes(t, fs, addr)
 			}
 		}
-	}
-	if len(wantRecords) != int(number) {
-		t.Fatalf("%d records, want %d", len(wantRecords), number)
-	}
-	conform(t, "stream", values, wantValues)
-	conform(t, "kind", records, wantRecords)
+		defer func() {
+			if err := p.Shutdown(context.Background()); err != nil {
+				t.Error(err)
+			}
+		}()
+
+		var wantValues, wantRecords []string
+		histories := granaryv1.NewGrainServiceClient(conn)
+		for g := range grains {
+			grain := fmt.Sprintf("probe/%d", g)
+			h, err := histories.History(ctx, &granaryv1.HistoryRequest{Grain: grain, PageSize: 1000,
+				Format: granaryv1.StateFormat_STATE_FORMAT_PROTOBUF}, grpc.WaitForReady(true))
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, r := range h.Records {
+				wantRecords = append(wantRecords, recordText(grain, r))
+				for i, e := range r.Effects {
+					wantValues = append(wantValues, messageText(grain, r.Seq, uint32(i), e.GetPublish().GetPayloadProtobuf()))
+				}
+			}
+		}
+		if len(wantRecords) != int(number) {
+			t.Fatalf("%d records, want %d", len(wantRecords), number)
+		}
+		conform(t, "stream", values, wantValues)
+		conform(t, "kind", records, wantRecords)
+	})
 }
 
 func recordText(grain string, r *granaryv1.HistoryRecord) string {

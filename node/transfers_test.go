@@ -9,14 +9,13 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/granary-dev/granary/client"
 	"github.com/granary-dev/granary/grains/catalog"
 	"github.com/granary-dev/granary/persistence/verify"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
+	"github.com/granary-dev/granary/test/testkit/testclient"
 )
 
 const (
@@ -28,15 +27,10 @@ const (
 // bank makes numbered transfers between probes, through the first node of a cluster.
 type bank struct {
 	*three
-	conn *grpc.ClientConn
+	testclient.Client
 }
 
-func (c *three) bank() bank {
-	conn, err := client.Dial(c.procs[0].Addr())
-	c.must(err)
-	c.t.Cleanup(func() { _ = conn.Close() })
-	return bank{c, conn}
-}
+func (c *three) bank() bank { return bank{c, c.client(0)} }
 
 // standaloneBank starts a standalone node on a directory.
 func standaloneBank(t *testing.T, dir string, archive ArchiveOptions) bank {
@@ -55,7 +49,7 @@ func (b bank) transfer(after, n uint64) {
 			Id: fmt.Sprint(v), Payload: &granaryv1.Event_Protobuf{Protobuf: payload}})
 	}
 	for start := time.Now(); ; time.Sleep(20 * time.Millisecond) {
-		res, err := granaryv1.NewEventServiceClient(b.conn).Publish(b.t.Context(), req)
+		res, err := granaryv1.NewEventServiceClient(b.Conn).Publish(b.t.Context(), req)
 		done := err == nil
 		for _, r := range res.GetResults() {
 			done = done && r.GetStatus().GetCode() == 0
@@ -92,7 +86,7 @@ func (b bank) audit(above uint64) (debits []uint64) {
 		var all probev1.Probe
 		var balance int64
 		for i := range bankAccounts {
-			res, err := granaryv1.NewGrainServiceClient(b.conn).Get(b.t.Context(),
+			res, err := granaryv1.NewGrainServiceClient(b.Conn).Get(b.t.Context(),
 				&granaryv1.GetRequest{Grain: fmt.Sprint("probe/", i), Format: granaryv1.StateFormat_STATE_FORMAT_PROTOBUF})
 			var p probev1.Probe
 			if err != nil || proto.Unmarshal(res.GetState().GetValue(), &p) != nil {

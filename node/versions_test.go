@@ -6,18 +6,18 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/granary-dev/granary/client"
 	"github.com/granary-dev/granary/cluster/network/transport"
 	"github.com/granary-dev/granary/cluster/telemetry/overview"
 	"github.com/granary-dev/granary/grains"
 	peerv1 "github.com/granary-dev/granary/proto/granary/peer/v1"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
+	"github.com/granary-dev/granary/test/testkit/testclient"
 )
 
 func dialProcess(t *testing.T, p *Process) *grpc.ClientConn {
 	t.Helper()
-	conn, err := client.Dial(p.Addr())
+	conn, err := testclient.Dial(p.Addr())
 	if err != nil {
 		t.Fatal(err)
 	}

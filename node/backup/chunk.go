@@ -30,6 +30,9 @@ var (
 	decoder, _ = zstd.NewReader(nil, zstd.WithDecoderMaxMemory(maxChunkBytes))
 )
 
+// The encoder's first use creates a channel, which must not belong to a bubble either. Its options are valid too.
+func init() { z, _ := encoder(); z.EncodeAll([]byte{0}, nil) }
+
 // chunker groups pairs into chunks. Boundaries depend on the keys and not on offsets, so a changed or inserted pair
 // leaves the other chunks as they were in the previous backup.
 type chunker struct {

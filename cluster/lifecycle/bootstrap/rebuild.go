@@ -15,6 +15,7 @@ import (
 	"github.com/granary-dev/granary/cluster/network/membership"
 	"github.com/granary-dev/granary/cluster/network/peer"
 	"github.com/granary-dev/granary/internal/entry"
+	"github.com/granary-dev/granary/internal/network"
 	"github.com/granary-dev/granary/internal/paging"
 	"github.com/granary-dev/granary/internal/retry"
 	"github.com/granary-dev/granary/persistence"
@@ -171,7 +172,7 @@ func awaitReplaceable(ctx context.Context, o *Config, c *peer.Config, old persis
 func askReplaceable(ctx context.Context, addr string, creds credentials.TransportCredentials,
 	old persistence.Identity,
 ) error {
-	conn, err := grpc.NewClient(addr, grpc.WithTransportCredentials(creds), grpc.WithNoProxy())
+	conn, err := grpc.NewClient(addr, grpc.WithTransportCredentials(creds), grpc.WithContextDialer(network.Dial))
 	if err != nil {
 		return err
 	}
