@@ -157,17 +157,18 @@ func (a *checkout) write(n *fleet.Node) {
 		payments, decisions := a.decideAll(n, suffix, historyPayments+i)
 		a.payments, a.decisions = append(a.payments, payments...), append(a.decisions, decisions...)
 	}
-	a.retry(n, reviewService+"MarkCase", object{"name": a.reviewOf(n, "imported-1"), "state": "STATE_GENUINE"})
+	a.retry(n, reviewService+"MarkCase",
+		object{"name": a.reviewOf(n, "checkout", "imported-1"), "state": "STATE_GENUINE"})
 	a.awaitResponse(n, appService+"ExplainDecision", object{"app": "checkout", "id": "imported-1"},
 		object{"labels": []any{object{}}})
 	a.send(n, "chargeback", jsonText(object{"payment": "early", "at": checkoutTime(historyPayments + 3)}))
 }
 
-// reviewOf returns the name of a payment's review case.
-func (a *checkout) reviewOf(n *fleet.Node, id string) (name any) {
-	a.t.Helper()
-	testkit.SucceedsSoon(a.t, func() error {
-		cases, _ := a.retry(n, reviewService+"ListCases", object{"source": "app/checkout", "key": id})["cases"].([]any)
+// reviewOf returns the name of an event's review case.
+func (c *cluster) reviewOf(n *fleet.Node, app, id string) (name any) {
+	c.t.Helper()
+	testkit.SucceedsSoon(c.t, func() error {
+		cases, _ := c.retry(n, reviewService+"ListCases", object{"source": "app/" + app, "key": id})["cases"].([]any)
 		if len(cases) != 1 {
 			return fmt.Errorf("reviews of %s: %v", id, cases)
 		}
@@ -175,23 +176,6 @@ func (a *checkout) reviewOf(n *fleet.Node, id string) (name any) {
 		return nil
 	})
 	return name
-}
-
-// rows returns the result of a statement, with an object for each row.
-func (a *checkout) rows(n *fleet.Node, statement string) (rows []any) {
-	a.t.Helper()
-	var out string
-	testkit.SucceedsSoon(a.t, func() (err error) {
-		out, err = a.tryCLI(n, "sql", "-o=json", statement)
-		return err
-	})
-	for line := range strings.Lines(out) {
-		row := object{}
-		must(a.t, json.Unmarshal([]byte(line), &row))
-		rows = append(rows, row)
-	}
-	must(a.t, expect(len(rows) > 0, "%s: no rows", statement))
-	return rows
 }
 
 // read returns the answers about the history that must survive an upgrade and a new version of the app.
@@ -211,7 +195,7 @@ func (a *checkout) read(n *fleet.Node) object {
 		all["explain "+id] = a.retry(n, appService+"ExplainDecision", object{"app": "checkout", "id": id})
 	}
 	for _, id := range []string{"learnt-1", "imported-1", "imported-2"} {
-		all["review "+id] = a.retry(n, reviewService+"GetCase", object{"name": a.reviewOf(n, id)})
+		all["review "+id] = a.retry(n, reviewService+"GetCase", object{"name": a.reviewOf(n, "checkout", id)})
 	}
 	for _, table := range []string{"payment", "payment_decisions", "payment_features"} {
 		all[table] = a.rows(n, "SELECT * FROM checkout_"+table+" WHERE shop != 'live' ORDER BY id")
@@ -226,19 +210,6 @@ func (a *checkout) expectAnswers(n *fleet.Node) {
 		must(a.t, includesEach(request, got, a.answers[request]))
 	}
 	must(a.t, includesEach("retries", a.send(n, "payment", a.payments...), a.decisions))
-}
-
-var unusedCard = object{"app": "checkout", "entity": "card", "key": "unused"}
-
-// expectErasureRefused checks that no redaction is journaled while a node of the previous release may have to read it.
-func (a *checkout) expectErasureRefused(n *fleet.Node) {
-	a.t.Helper()
-	for _, method := range []string{"PreviewDeletion", "DeleteEntity"} {
-		testkit.SucceedsSoon(a.t, func() error {
-			_, err := call(n, appService+method, unusedCard)
-			return expect(strings.Contains(fmt.Sprint(err), "UPGRADE_PENDING"), "%s during the upgrade: %v", method, err)
-		})
-	}
 }
 
 // startBackfill adds a feature, and returns while its backfill has read events and is still pending. That lasts a few

@@ -4,6 +4,7 @@ package compat
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -125,6 +126,23 @@ func (c *cluster) cli(n *fleet.Node, args ...string) string {
 	out, err := c.tryCLI(n, args...)
 	must(c.t, err)
 	return out
+}
+
+// rows returns the result of a statement, with an object for each row.
+func (c *cluster) rows(n *fleet.Node, statement string) (rows []any) {
+	c.t.Helper()
+	var out string
+	testkit.SucceedsSoon(c.t, func() (err error) {
+		out, err = c.tryCLI(n, "sql", "-o=json", statement)
+		return err
+	})
+	for line := range strings.Lines(out) {
+		row := object{}
+		must(c.t, json.Unmarshal([]byte(line), &row))
+		rows = append(rows, row)
+	}
+	must(c.t, expect(len(rows) > 0, "%s: no rows", statement))
+	return rows
 }
 
 // awaitSealing waits until the load has made a shard seal more history.

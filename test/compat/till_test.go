@@ -21,13 +21,16 @@ const actorService = "granary.app.v1.ActorService/"
 type bank struct {
 	url     string
 	config  string   // the line of a node's configuration that allows it
-	charged sync.Map // by idempotency key
+	charged sync.Map // the description of each request, by idempotency key
 }
 
 func startBank(t *testing.T) *bank {
 	b := &bank{}
-	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-		b.charged.Store(r.Header.Get("Idempotency-Key"), true)
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		id := r.Header.Get("Idempotency-Key")
+		b.charged.Store(id, fmt.Sprintf("%s %s, version %s, user %s",
+			r.Method, r.URL, r.Header.Get("Bank-Version"), r.PostFormValue("user")))
+		w.Header().Set("Charge", id)
 	}))
 	t.Cleanup(server.Close)
 	secrets, connectors := t.TempDir(), filepath.Join(t.TempDir(), "connectors.yaml")
@@ -38,8 +41,8 @@ func startBank(t *testing.T) *bank {
 	return b
 }
 
-// till uses the timers and scripted actors of testdata/till.yaml. Each round of its client has a sale, and a deposit
-// that one actor forwards to another.
+// till uses the timers, schedules and scripted actors of testdata/till.yaml. Each round of its client has a sale, and
+// a deposit that one actor forwards to another.
 type till struct {
 	*cluster
 	bank     *bank
@@ -79,15 +82,17 @@ func (a *till) finish(n *fleet.Node) {
 		must(a.t, includesEach(fmt.Sprint("deposit ", i), balance, fmt.Sprint(sales[tillUser(i)])))
 	}
 	for user, count := range sales {
+		state := object{"balance": count, "filed": count, "receipts": count, "swept": count, "unswept": 0}
 		a.awaitResponse(n, actorService+"GetActor", object{"app": "till", "actor": "clerk", "key": user},
-			object{"json": jsonText(object{"balance": count, "filed": count, "receipts": count})})
+			object{"json": jsonText(state)})
 		for _, feature := range []string{"sales", "receipts", "surveys"} {
 			a.awaitFeature(n, "till", "user", user, feature, count)
 		}
 	}
 	for i := range rounds {
-		_, charged := a.bank.charged.Load(fmt.Sprint(i))
-		must(a.t, expect(charged, "the bank has not received sale %d", i))
+		got, _ := a.bank.charged.Load(fmt.Sprint(i))
+		want := fmt.Sprintf("PUT /charges/%d?capture=now, version 2, user %s", i, tillUser(i))
+		must(a.t, expect(got == want, "for sale %d, the bank has received %v, want %s", i, got, want))
 	}
 	a.t.Logf("%d sales and deposits are intact", rounds)
 }

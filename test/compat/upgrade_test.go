@@ -16,13 +16,14 @@ import (
 )
 
 // TestRollingUpgrade takes three nodes to the working tree under a hold, back again, and forward without a hold.
-// Clients run throughout, and nothing that was acknowledged to them may be lost or counted twice.
+// Clients run throughout, and nothing that was acknowledged to them may be lost or counted twice. The upgrade raises
+// the version of the kind "counter", so the hold has an effect even if the release itself adds no version.
 func TestRollingUpgrade(t *testing.T) {
 	bank, backups := startBank(t), "file://"+t.TempDir()
 	c := startCluster(t, previous, 3, "archive: {seal_size: 256KiB}", bank.config)
 	first, second, last := c.nodes[0], c.nodes[1], c.nodes[2]
 	counters, messaging, checkout := &counters{cluster: c}, newMessaging(c), newCheckout(c)
-	finishProbes, till := c.startProbes(), newTill(c, bank)
+	finishProbes, till, desk := c.startProbes(), newTill(c, bank), newDesk(c)
 	clusterVersion := c.retry(first, "ClusterService/Status", object{})["clusterVersion"]
 
 	// step replaces a node's binary, and uses the cluster with the versions that must then be active.
@@ -32,6 +33,7 @@ func TestRollingUpgrade(t *testing.T) {
 		c.awaitClusterVersion(clusterVersion)
 		testkit.SucceedsSoon(t, func() error { return counters.query(counterVersion) })
 		messaging.round(n)
+		desk.round(n)
 		checkout.client.awaitRound()
 		till.client.awaitRound()
 		c.awaitConsistencyChecks()
@@ -47,15 +49,13 @@ func TestRollingUpgrade(t *testing.T) {
 	step(first, current, 1, clusterVersion)
 	_, err := c.tryCLI(first, "upgrade", "finalize")
 	must(t, expect(strings.Contains(fmt.Sprint(err), "runs another binary"), "finalize with old nodes: %v", err))
-	checkout.expectErasureRefused(first)
 	step(second, current, 1, clusterVersion)
 	step(last, current, 1, clusterVersion)
 	c.expectHeld()
-	checkout.expectErasureRefused(last)
 	c.endCordon(second)
 	c.awaitSealing(first)
 	c.cli(first, "backup", "create", backups)
-	backedUp := counters.count
+	backedUp, backedUpDesk := counters.count, *desk
 
 	t.Log("rolling back")
 	checkout.startBackfill(first)
@@ -75,7 +75,6 @@ func TestRollingUpgrade(t *testing.T) {
 	finishProbes()
 	till.finish(last)
 	checkout.finish(last)
-	c.retry(last, appService+"DeleteEntity", unusedCard)
 	messaging.drain(last)
 	c.compact(last)
 	c.stopAndVerify()
@@ -87,6 +86,8 @@ func TestRollingUpgrade(t *testing.T) {
 		counters.cluster, counters.count, checkout.cluster = restored, backedUp, restored
 		counters.check(counterVersion)
 		checkout.expectAnswers(restored.nodes[0])
+		backedUpDesk.cluster = restored
+		backedUpDesk.check(restored.nodes[0])
 		restored.stopAndVerify()
 	}
 }

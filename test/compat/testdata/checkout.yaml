@@ -1,5 +1,4 @@
 app: checkout
-edition: 2  # so that both releases read it alike
 events:
   payment:
     fields: {id: string, at: time, card: string, shop: string, cents: int, country: string}

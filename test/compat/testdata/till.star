@@ -1,10 +1,18 @@
 def on_sale(ctx, event, decision):
-    ctx.http("bank", event["id"], {}, then = "_charged", keep = {"id": event["id"]})
+    if ctx.state["unswept"] + ctx.state["swept"] == 0:
+        ctx.every("sweep", 3, "_sweep")
+    ctx.state["unswept"] += 1
+    ctx.http("bank", event["id"], {"user": ctx.key}, method = "PUT", path = ["charges", event["id"]],
+             query = {"capture": "now"}, headers = {"Bank-Version": "2"}, form = True, then = "_charged")
 
-def _charged(ctx, result, error, id):
+def _sweep(ctx):
+    ctx.state["swept"] += ctx.state["unswept"]
+    ctx.state["unswept"] = 0
+
+def _charged(ctx, result, error):
     if error:
         fail(error)
-    ctx.send("receipt", {"id": id, "user": ctx.key})
+    ctx.send("receipt", {"id": result["headers"]["charge"], "user": ctx.key})
 
 def on_receipt(ctx, event, decision):
     ctx.state["receipts"] += 1
@@ -14,7 +22,7 @@ def _file(ctx):
     ctx.state["filed"] += 1
 
 def forward(ctx, to):
-    ctx.call("clerk/" + to, "deposit", {}, then = "_deposited", keep = {"caller": ctx.defer()})
+    ctx.call("clerk/" + to, "deposit", {}, then = "_deposited", keep = {"caller": ctx.defer()}, timeout = 600)
 
 def deposit(ctx):
     ctx.state["balance"] += 1
