@@ -231,7 +231,7 @@ func TestRollbackKeepsWatermarkValid(t *testing.T) {
 		for i := fixtureRows; i < fixtureRows+3; i++ {
 			db, err := pebble.Open("data", &pebble.Options{FS: mem, Logger: logger{}})
 			noError(t, err)
-			noError(t, errors.Join(writeRow(db, i), db.Close()))
+			noError(t, errors.Join(writeRow(pebbledb.Wrap(db), i), db.Close()))
 			if got := countRows(t, smallStore(killed(mem))); got != i+1 {
 				t.Errorf("%s: %d rows, want %d", stop, got, i+1)
 			}

@@ -182,8 +182,8 @@ func FuzzManifest(f *testing.F) {
 
 func FuzzChunk(f *testing.F) {
 	f.Add([]byte("\x01k\x02vv"))
+	z := newEncoder()
 	f.Fuzz(func(t *testing.T, data []byte) {
-		z, _ := encoder()
 		pairs, _ := decodeChunk(z.EncodeAll(data, nil))
 		for _, p := range pairs {
 			if !bytes.Contains(data, p.Key) || !bytes.Contains(data, p.Value) {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"sync"
 
 	"github.com/cespare/xxhash/v2"
 	"github.com/klauspost/compress/zstd"
@@ -22,16 +21,13 @@ const (
 	maxChunkBytes = 1<<30 + 64*chunkBytes
 )
 
-var (
-	encoder = sync.OnceValues(func() (*zstd.Encoder, error) {
-		return zstd.NewWriter(nil, zstd.WithEncoderConcurrency(parallelism), zstd.WithWindowSize(chunkBytes))
-	})
-	// The decoder has a channel, which must not belong to one test's synctest bubble. Its options are valid.
-	decoder, _ = zstd.NewReader(nil, zstd.WithDecoderMaxMemory(maxChunkBytes))
-)
+// The decoder has a channel, which must not belong to one test's synctest bubble. Its options are valid.
+var decoder, _ = zstd.NewReader(nil, zstd.WithDecoderMaxMemory(maxChunkBytes))
 
-// The encoder's first use creates a channel, which must not belong to a bubble either. Its options are valid too.
-func init() { z, _ := encoder(); z.EncodeAll([]byte{0}, nil) }
+func newEncoder() *zstd.Encoder {
+	z, _ := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(chunkBytes)) // valid options
+	return z
+}
 
 // chunker groups pairs into chunks. Boundaries depend on the keys and not on offsets, so a changed or inserted pair
 // leaves the other chunks as they were in the previous backup.
@@ -43,6 +39,8 @@ type chunker struct {
 	chunks []Chunk
 	open   Chunk
 	buf    []byte
+	// encoder is nil until the first chunk.
+	encoder *zstd.Encoder
 }
 
 func (c *chunker) add(p persistence.Pair) error {
@@ -56,11 +54,13 @@ func (c *chunker) add(p persistence.Pair) error {
 }
 
 func (c *chunker) flush() error {
-	z, err := encoder()
-	if err != nil || len(c.buf) == 0 {
-		return err
+	if len(c.buf) == 0 {
+		return nil
 	}
-	chunk, data := c.open, z.EncodeAll(c.buf, nil)
+	if c.encoder == nil {
+		c.encoder = newEncoder()
+	}
+	chunk, data := c.open, c.encoder.EncodeAll(c.buf, nil)
 	chunk.SHA256, chunk.Size = checksum(data), int64(len(data))
 	c.chunks, c.open, c.buf = append(c.chunks, chunk), Chunk{}, c.buf[:0]
 	return c.put(chunk, data)
