@@ -32,6 +32,7 @@ type goPackage struct {
 	GoFiles    []string
 	Imports    []string
 	Deps       []string // direct and indirect imports
+	Export     string   // the compiled package, with -export
 }
 
 // path is the package's folder below the module, "." for the root, or "" for packages from elsewhere.
@@ -51,7 +52,7 @@ func modulePath(importPath string) string {
 func listPackages(t *testing.T, args ...string) []goPackage {
 	t.Helper()
 	// -e: what does not compile yet is for the compiler to tell.
-	args = append([]string{"list", "-e", "-pgo=off", "-json=ImportPath,Name,Dir,Doc,Standard,GoFiles,Imports,Deps"},
+	args = append([]string{"list", "-e", "-pgo=off", "-json=ImportPath,Name,Dir,Doc,Standard,GoFiles,Imports,Deps,Export"},
 		args...)
 	cmd := exec.CommandContext(t.Context(), "go", args...)
 	var stderr strings.Builder
