@@ -1,4 +1,6 @@
-package source_test
+// Package integration tests webhook sources on whole nodes. Beside the unit tests, these tests would make Go
+// compile the whole node a second time.
+package integration
 
 import (
 	"context"
