@@ -11,7 +11,7 @@ export GOFLAGS := $(caller_goflags) -pgo=off -gcflags=all=-dwarf=false -ldflags=
 build dist bench profile build/walletnode: export GOFLAGS := $(caller_goflags)
 
 # Compilers, linkers and tests have small heaps, and would spend much of their time on GC.
-quick-build install tools test test-core test-long race race-long compat-api compat build/e2e.test build/dist: export GOGC ?= 400
+quick-build install tools test test-frozen test-core test-long race race-long compat-api compat build/e2e.test build/dist: export GOGC ?= 400
 
 SEEDS    ?= 1000
 SEED     ?= 1
@@ -29,6 +29,9 @@ export GRANARY_TEST_SEED := $(SEED)
 PLATFORMS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 
 chosen_packages := $(filter-out ./...,$(PKG))
+
+# `.ci/run since` lists the affected packages in ONLY. This is empty if ONLY has none of the given ones.
+affected = $(if $(ONLY),$(filter $1,$(ONLY)),all)
 
 # `make lint` vets.
 go_test  := go test -vet=off
@@ -76,9 +79,17 @@ demo-cluster: quick-build ## Run three nodes with sample traffic until Ctrl-C
 test: build/modules.work ## Run the tests of PKG (all), except the long ones
 	scripts/test.sh short $(chosen_packages)
 ifeq ($(chosen_packages),)
+ifneq ($(call affected,./test/sim),)
 	$(go_test) ./test/sim -run '^(TestSeeds|TestSeveralNodes|TestMessaging)$$' -seed=1 -seeds=1
-	$(workspace) $(go_test) ./examples/ownkind/...
 endif
+ifneq ($(call affected,./cmd/granary ./examples ./examples/%),)
+	$(workspace) $(go_test) -count=1 ./examples/ownkind/...
+endif
+endif
+
+.PHONY: test-frozen
+test-frozen: ## Open the stored data of the releases between the oldest and the newest, which `make test` opens
+	GRANARY_FROZEN=between $(go_test) -count=1 ./test/frozen
 
 .PHONY: test-core
 test-core: ## Run the most valuable long tests of PKG (all)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Runs a suite of Go tests for the Makefile. Usage: test.sh short|core|long|race|race-long [-n | PACKAGE...]
 #
-# -n prints an equivalent `go test` command instead.
+# -n prints an equivalent `go test` command instead. If ONLY lists packages, the suite leaves out all others.
+# JOBS is the number of compilers, linkers and tests that run at once.
 # Packages with real clusters run last, once the compiler and the other packages no longer need the CPU.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -9,12 +10,13 @@ suite=${1:?usage: test.sh short|core|long|race|race-long [-n | PACKAGE...]}
 shift
 
 # Elections and failure detectors run on real time in these packages. The slowest is first.
-timing=(./node ./test/e2e ./test/chaos ./cli/replay ./cluster/network/membership ./cluster/network/transport)
+timing=(./node ./test/e2e ./test/chaos ./apps/integration ./cli/replay ./cluster/network/membership
+	./cluster/network/transport)
 
 # To fit in CI, `race` tests whole nodes, their network, storage, queries and the client.
 race_packages=(./node ./gateway ./client ./cluster/network/membership ./cluster/network/transport ./internal/auth
 	./cluster/capacity/admission ./messaging/... ./persistence ./query/... ./cluster/history/scan
-	./cluster/history/columns ./cluster/history/group ./cli/replay ./gateway/api/app)
+	./cluster/history/columns ./cluster/history/group ./cli/replay ./gateway/api/app ./apps/integration)
 # These test data volume or follow the manual, which the race detector makes very slow. Other suites run them.
 no_race='TestLargeEntries|TestLargeStateThroughEveryNode|TestPendingRemindersAreOnDisk|TestRatings|TestApplications'
 no_race+='|TestQuarantine|Test.*Page'
@@ -36,6 +38,16 @@ long_tests="$core_tests|$other_long_tests"
 with_tests() {
 	go list -f '{{if or .TestGoFiles .XTestGoFiles}}.{{slice .ImportPath (len .Module.Path)}}{{end}}' "$@"
 }
+
+# starting_programs prints the packages whose results Go must not reuse, because it cannot see what a program reads.
+starting_programs() {
+	go list -f '.{{slice .ImportPath (len .Module.Path)}} {{.Imports}} {{.TestImports}} {{.XTestImports}}' "$@" |
+		sed -n 's| .*os/exec.*||p'
+}
+
+# among and except filter lines by a list of words.
+among() { grep -xFf <(printf '%s\n' $1) || true; }
+except() { grep -vxFf <(printf '%s\n' $1) || true; }
 
 packages_of() {
 	git grep --untracked -lE "^func ($1)\(" -- '*_test.go' | sed 's|^|./|; s|/[^/]*$||' | sort -u
@@ -60,28 +72,19 @@ concurrent_packages() {
 	with_tests ./... | sed 's|^\./||; s|$|/|' | grep -vE "^test/(chaos|sim)/|$pure" | sed 's|^|./|; s|/$||'
 }
 
-# run_linked BINARIES FLAG... PACKAGE runs a test binary and reports as `go test` does.
-run_linked() {
-	local package=${!#} start=$SECONDS
-	local binary=$1/${package##*/}.test
-	if (cd "$package" && "$binary" -test.paniconexit0 "${@:2:$#-2}") >"$binary.log" 2>&1; then
-		printf 'ok  \t%s\t%ds\n' "$package" $((SECONDS - start))
-		return
-	fi
-	cat "$binary.log"
-	printf 'FAIL\t%s\t%ds\n' "$package" $((SECONDS - start))
-	return 1
-}
-export -f run_linked
-
-# Two packages more than there are cores run, because some tests mostly wait. `make lint` vets.
-go_test=(go test -vet=off -p $(($(getconf _NPROCESSORS_ONLN) + 2)))
-binaries=$PWD/build/tests
+# One job more than there are cores runs, because some tests mostly wait. The short suite must fit in 4 GB.
+cores=$(getconf _NPROCESSORS_ONLN)
+jobs=$((cores + 1))
+if [ "$suite" = short ]; then
+	jobs=$((jobs < 4 ? jobs : 4))
+	export GOMEMLIMIT=${GOMEMLIMIT:-800MiB}
+fi
+build_flags=(-p "${JOBS:-$jobs}")
 if [[ $suite == race* ]]; then
 	export CGO_ENABLED=1
-	go_test+=("${race_flags[@]}")
-	binaries+=-race
+	build_flags+=("${race_flags[@]}")
 fi
+go_test=(go test -vet=off "${build_flags[@]}") # `make lint` vets
 
 # Slow packages are named first, so that none is left to run alone at the end.
 case $suite in
@@ -111,15 +114,25 @@ esac
 [ $# -eq 0 ] || exec "${go_test[@]}" "$@" "${flags[@]}"
 
 packages=$(with_tests $patterns)
-clusters=$(printf '%s\n' "${timing[@]}" | grep -xF "$packages")
-others=$(grep -vxF "$clusters" <<<"$packages")
-status=0
-[[ $suite != race* ]] || go list "${race_flags[@]}" -export -deps -test $packages >/dev/null # compile before any test
-"${go_test[@]}" $others "${flags[@]}" || status=1
-[ "$suite" != short ] || replay_saved_cases || status=1
-# The binaries are kept, so the long suite does not link them again.
-"${go_test[@]}" -c -o "$binaries/" $clusters
-[[ $suite != core && $suite != long ]] || go build -o "$binaries/granary" ./cmd/granary # for the chaos tests
-unset GOGC # nodes pace their own GC
-xargs -n1 -P2 bash -c 'run_linked "$@"' - "$binaries" "${flags[@]}" <<<"$clusters" || status=1
-exit $status
+[ -z "${ONLY:-}" ] || packages=$(among "$ONLY" <<<"$packages")
+[ -n "$packages" ] || exit 0
+clusters=$(printf '%s\n' "${timing[@]}" | among "$packages")
+starters=$(starting_programs $packages | except "$clusters")
+others=$(except "$clusters $starters" <<<"$packages")
+
+# run PACKAGES FLAG... tests some packages, if there are any.
+run() { [ -z "$1" ] || "${go_test[@]}" -json "${@:2}" $1 "${flags[@]}"; }
+compile() { [ -z "$1" ] || go list "${build_flags[@]}" -export -deps -test $1 >/dev/null; }
+run_all() {
+	local status=0
+	[[ $suite != race* ]] || compile "$packages"
+	run "$starters" -count=1 || status=1
+	run "$others" || status=1
+	[ "$suite" != short ] || replay_saved_cases || status=1
+	compile "$clusters"
+	[[ $suite != core && $suite != long ]] || go build -o build/tests/granary ./cmd/granary || status=1 # for test/chaos
+	unset GOGC GOMEMLIMIT # nodes pace their own GC
+	run "$clusters" -count=1 -p 2 || status=1
+	return $status
+}
+run_all | CGO_ENABLED=0 go run ./test/progress $(wc -l <<<"$packages")

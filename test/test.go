@@ -11,6 +11,8 @@
 //	compat       upgrades from the previous release, and checks its API
 //	e2e          runs the binary and the manual's examples
 //	lint         checks the repository itself
+//	affected     chooses the stages and packages that a change needs
+//	progress     reports the packages of a test run as they end
 //	peers        benchmarks against other systems, in a module of its own; walletnode is its binary
 //	testkit      test nodes, test kinds and polling, for the tests of every layer
 //

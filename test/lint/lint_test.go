@@ -71,7 +71,7 @@ func output(t *testing.T, program string, args ...string) string {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), program, args...)
 	cmd.Dir, cmd.Stderr = root, t.Output()
-	cmd.Env = append(cmd.Environ(), "MAKEFLAGS=", "PKG=./...")
+	cmd.Env = append(cmd.Environ(), "MAKEFLAGS=", "PKG=./...", "ONLY=")
 	out, err := cmd.Output()
 	if err != nil {
 		t.Fatalf("%s: %v", cmd, err)
