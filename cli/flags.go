@@ -104,9 +104,32 @@ func ChoiceFlag(cmd *cobra.Command, value *string, name, usage string, choices .
 	CompleteFlag(cmd, name, choices...)
 }
 
-// CompleteFlag offers fixed values for a flag.
+// completionsKey names the annotation with the values that a flag offers.
+const completionsKey = "granary_completions"
+
+// CompleteFlag offers fixed values for a flag, once [RegisterCompletions] has run.
 func CompleteFlag(cmd *cobra.Command, name string, values ...string) {
-	_ = cmd.RegisterFlagCompletionFunc(name, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp))
+	flag := cmd.Flag(name)
+	if flag.Annotations == nil {
+		flag.Annotations = map[string][]string{}
+	}
+	flag.Annotations[completionsKey] = values
+}
+
+// RegisterCompletions passes the values of [CompleteFlag] in a tree to cobra. Call it only to complete a line, because
+// cobra then keeps the tree in memory until the process ends.
+func RegisterCompletions(cmd *cobra.Command) {
+	register := func(flag *pflag.Flag) {
+		if values, found := flag.Annotations[completionsKey]; found {
+			complete := cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp)
+			_ = cmd.RegisterFlagCompletionFunc(flag.Name, complete) // fails for an inherited flag, which has it already
+		}
+	}
+	cmd.Flags().VisitAll(register)
+	cmd.PersistentFlags().VisitAll(register)
+	for _, c := range cmd.Commands() {
+		RegisterCompletions(c)
+	}
 }
 
 // EnumFlag sets a protobuf enum whose values, from 1, have these names.

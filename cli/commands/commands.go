@@ -93,6 +93,9 @@ func execute(ctx context.Context, a *cli.App, env Environment) int {
 	root, running := newRoot(a, env), false
 	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error {
 		running = true
+		if cmd.Name() == cobra.ShellCompRequestCmd {
+			cli.RegisterCompletions(root)
+		}
 		return resolveFlags(a, cmd)
 	}
 	root.SetArgs(a.Args)

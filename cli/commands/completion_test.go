@@ -3,10 +3,14 @@ package commands
 import (
 	"bytes"
 	"io"
+	"runtime"
 	"strings"
 	"testing"
+	"weak"
 
 	"github.com/spf13/cobra"
+
+	"github.com/granary-dev/granary/test/testkit"
 )
 
 // setDefaultTarget keeps the commands from the real default address.
@@ -49,4 +53,19 @@ func TestCompletionReadsTheEnvironment(t *testing.T) {
 			t.Errorf("%s with GRANARY_TARGET=%s: got %q and %v, want %q", c.line, c.variable, offered, err, c.want)
 		}
 	}
+}
+
+// Cobra keeps the flags that have completions for ever, and with them all that their commands refer to.
+func TestRunKeepsNothing(t *testing.T) {
+	out := new(bytes.Buffer)
+	kept := weak.Make(out)
+	code := Run(t.Context(), Environment{Args: []string{"version"}, Out: out, Err: io.Discard,
+		Getenv: func(string) string { return "" }})
+	if code != ExitDone {
+		t.Fatalf("exit code %d", code)
+	}
+	testkit.Eventually(t, "the collection of the command's output", func() bool {
+		runtime.GC()
+		return kept.Value() == nil
+	})
 }
