@@ -25,8 +25,9 @@ type client struct {
 	address string
 	http    *http.Client
 	// cli runs a command against address, and returns its standard output.
-	cli       func(args []string) ([]byte, error)
-	variables map[string]string
+	cli func(args []string) ([]byte, error)
+	// paths has the variables that name directories, and saved those that steps have set.
+	paths, saved map[string]string
 	// later is set ten years after the crash.
 	later bool
 }
@@ -57,7 +58,7 @@ func (s step) String() string {
 // do returns the result of a step, once that is as expected.
 func (c *client) do(s step) (any, error) {
 	var expanded step
-	text := os.Expand(string(encode(s)), func(name string) string { return c.variables[name] })
+	text := os.Expand(string(encode(s)), func(name string) string { return cmp.Or(c.paths[name], c.saved[name]) })
 	must(c.t, json.Unmarshal([]byte(text), &expanded))
 	for start := time.Now(); ; time.Sleep(max(100*time.Millisecond, time.Since(start)/4)) {
 		result, err := c.try(expanded)
@@ -80,7 +81,7 @@ func (c *client) try(s step) (any, error) {
 	}
 	omit(result, s.Omit)
 	for name, path := range s.Save {
-		c.variables[name] = fmt.Sprint(at(result, path))
+		c.saved[name] = fmt.Sprint(at(result, path))
 	}
 	for _, want := range []any{s.Await, s.Want} {
 		if want != nil {
@@ -92,6 +93,9 @@ func (c *client) try(s step) (any, error) {
 
 func (c *client) act(s step) (any, error) {
 	switch {
+	case s.Detach:
+		go func() { _, _ = c.call(s.Call, s.With) }()
+		return nil, nil
 	case s.Run != "":
 		return c.command(s.Run)
 	case s.SQL != "":

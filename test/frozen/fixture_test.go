@@ -31,6 +31,12 @@ var (
 
 func (s shape) cluster() bool { return len(s.nodes) > 1 }
 
+// sharesArchive reports whether the segments are in the directory "archive" instead of the data directories.
+func (s shape) sharesArchive(release string) bool { return s.cluster() && atLeast(release, "0.9.0") }
+
+// hasCertificates reports whether the node checks API keys. It also allows plaintext and anonymous calls.
+func (s shape) hasCertificates(release string) bool { return !s.cluster() && atLeast(release, "0.9.0") }
+
 func (s shape) path(release, extension string) string {
 	return filepath.Join(releasesDir, release, s.name+extension)
 }
@@ -41,6 +47,8 @@ type recording struct {
 	Killed time.Time `json:"killed"`
 	// Kinds has the version of each kind that has records.
 	Kinds map[string]uint32 `json:"kinds"`
+	// Saved has the variables that the release's steps have set.
+	Saved map[string]string `json:"saved"`
 	// Questions have the release's answers in Want.
 	Questions []step `json:"questions"`
 }
@@ -54,6 +62,7 @@ func (r *recording) write(t *testing.T, path string) {
 func readRecording(t *testing.T, path string) (r recording) {
 	text, err := os.ReadFile(path)
 	must(t, err)
+	r.Saved = map[string]string{}
 	must(t, json.Unmarshal(text, &r))
 	return r
 }

@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/granary-dev/granary/internal/certs"
 	"github.com/granary-dev/granary/internal/freeport"
 	"github.com/granary-dev/granary/test/testkit"
 )
@@ -40,7 +41,7 @@ func freeze(t *testing.T, release string, s shape) {
 		t.Skipf("%s is already frozen", s.path(release, ""))
 	}
 	scenario := loadScenario(t, release, s.cluster())
-	r := startRelease(t, s)
+	r := startRelease(t, release, s)
 	r.run(slices.Concat(scenario.Sealed, scenario.Seal, scenario.Logged))
 	frozen := recording{GoArch: runtime.GOARCH, Questions: r.settledAnswers(scenario.Ask), Kinds: r.kindVersions()}
 	if !s.cluster() && hasBackups(release) {
@@ -48,7 +49,7 @@ func freeze(t *testing.T, release string, s shape) {
 	}
 	r.run(scenario.Last)
 	r.crash()
-	frozen.Killed = time.Now().UTC()
+	frozen.Killed, frozen.Saved = time.Now().UTC(), r.saved
 
 	must(t, os.MkdirAll(filepath.Join(releasesDir, release), 0o755))
 	pack(t, filepath.Join(r.dir, "frozen"), s.path(release, ".tar.zst"))
@@ -75,7 +76,14 @@ insecure: %v
 supervise: false
 `
 
-func startRelease(t *testing.T, s shape) *recorder {
+// connectorsFile allows the carrier's URL. An attempt lasts until the crash.
+const connectorsFile = `webhooks:
+  allow: [%[1]q]
+  timeout: 10m
+  credentials: [{url: %[1]q, app: post, headers_file: carrier.txt}]
+`
+
+func startRelease(t *testing.T, release string, s shape) *recorder {
 	r := &recorder{dir: t.TempDir(), exited: make(chan struct{}, len(s.nodes))}
 	must(t, os.CopyFS(filepath.Join(r.dir, "files"), os.DirFS("testdata/files")))
 	must(t, os.Mkdir(filepath.Join(r.dir, "frozen"), 0o700))
@@ -86,16 +94,44 @@ func startRelease(t *testing.T, s shape) *recorder {
 		seeds = append(seeds, strconv.Quote(addresses[i]))
 	}
 	r.client = client{t: t, address: addresses[0], http: &http.Client{Timeout: time.Minute}, cli: r.cli,
-		variables: map[string]string{"files": "files", "backup": "file://" + filepath.Join(r.dir, "frozen", "backup")}}
+		saved: map[string]string{}, paths: map[string]string{"files": "files", "certs": "certs",
+			"backup": "file://" + filepath.Join(r.dir, "frozen", "backup")}}
+	newKeys := r.prepareFeatures(release, s)
 	t.Cleanup(r.kill)
 	for i, name := range s.nodes {
-		config := fmt.Appendf(nil, configFile, name, addresses[3*i], addresses[3*i+1], addresses[3*i+2],
+		config := fmt.Sprintf(configFile, name, addresses[3*i], addresses[3*i+1], addresses[3*i+2],
 			strings.Join(seeds, ", "), len(seeds), s.cluster())
-		must(t, os.WriteFile(filepath.Join(r.dir, name+".yaml"), config, 0o600))
+		r.writeFile(name+".yaml", config+newKeys)
 		r.start(name)
 	}
 	r.awaitHealthy(len(s.nodes))
 	return r
+}
+
+// prepareFeatures sets up what only later releases use, and returns its keys of the configuration file.
+func (r *recorder) prepareFeatures(release string, s shape) (config string) {
+	if s.sharesArchive(release) {
+		config += "archive: {url: frozen/archive}\n"
+	}
+	if s.hasCertificates(release) {
+		must(r.t, certs.Init(filepath.Join(r.dir, "certs"), nil, certificateValidity))
+		must(r.t, os.Remove(filepath.Join(r.dir, "certs", certs.GossipKey))) // with it, the node would form a cluster
+		config += "certs_dir: certs\ntls_mode: allow\n"
+	}
+	if atLeast(release, "0.9.0") {
+		url := newCarrier().serve(r.t)
+		app, err := os.ReadFile("testdata/files/post.yaml")
+		must(r.t, err)
+		r.writeFile("files/post.yaml", strings.ReplaceAll(string(app), "${carrier}", url))
+		r.writeFile("carrier.txt", "Authorization: Bearer example-secret\n")
+		r.writeFile("connectors.yaml", fmt.Sprintf(connectorsFile, url))
+		config += "connectors_file: connectors.yaml\n"
+	}
+	return config
+}
+
+func (r *recorder) writeFile(name, text string) {
+	must(r.t, os.WriteFile(filepath.Join(r.dir, name), []byte(text), 0o600))
 }
 
 func (r *recorder) process(args ...string) *exec.Cmd {

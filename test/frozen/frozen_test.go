@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"runtime"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -16,6 +17,12 @@ import (
 	"github.com/granary-dev/granary/test/testkit"
 )
 
+// TestMain bounds the garbage, which GOGC=400 would let grow to four times the live heap.
+func TestMain(m *testing.M) {
+	debug.SetMemoryLimit(min(debug.SetMemoryLimit(-1), 900<<20))
+	m.Run()
+}
+
 func TestEveryReleaseIsFrozen(t *testing.T) {
 	changelog, err := os.ReadFile("../../CHANGELOG.md")
 	must(t, err)
@@ -23,19 +30,35 @@ func TestEveryReleaseIsFrozen(t *testing.T) {
 	for _, heading := range regexp.MustCompile(`(?m)^## (\d+\.\d+\.\d+)`).FindAllSubmatch(changelog, -1) {
 		released = append(released, string(heading[1]))
 	}
-	slices.Sort(released)
+	slices.SortFunc(released, compareReleases)
 	if frozen := frozenReleases(t); !slices.Equal(frozen, released) {
 		t.Errorf("CHANGELOG.md has the releases %v, but %v are frozen; run make freeze", released, frozen)
 	}
 }
 
+// frozenReleases returns the oldest first.
 func frozenReleases(t *testing.T) (releases []string) {
 	dirs, err := os.ReadDir(releasesDir)
 	must(t, err)
 	for _, dir := range dirs {
 		releases = append(releases, dir.Name())
 	}
+	slices.SortFunc(releases, compareReleases)
 	return releases
+}
+
+// chosenReleases returns the oldest and the newest release, or with GRANARY_FROZEN=between all others.
+func chosenReleases(t *testing.T) []string {
+	all := frozenReleases(t)
+	switch choice := os.Getenv("GRANARY_FROZEN"); choice {
+	case "":
+		return []string{all[0], all[len(all)-1]}
+	case "between":
+		return all[1 : len(all)-1]
+	default:
+		t.Fatalf("GRANARY_FROZEN is %q; unset it, or set it to between", choice)
+		return nil
+	}
 }
 
 func TestFrozenDirectory(t *testing.T) { eachFixture(t, standalone, (*opened).recover) }
@@ -66,13 +89,18 @@ type opened struct {
 	scenario topic
 }
 
-// eachFixture runs a test for each release, just after its crash and ten years later.
+// openFixtures bounds the memory on a machine with many CPUs.
+var openFixtures = make(chan struct{}, 2)
+
+// eachFixture runs a test for each chosen release, just after its crash and ten years later.
 func eachFixture(t *testing.T, s shape, test func(*opened)) {
 	t.Parallel()
-	for _, release := range frozenReleases(t) {
+	for _, release := range chosenReleases(t) {
 		for when, years := range map[string]int{"now": 0, "later": 10} {
 			t.Run(release+"/"+when, func(t *testing.T) {
 				t.Parallel()
+				openFixtures <- struct{}{}
+				defer func() { <-openFixtures }()
 				frozen := readRecording(t, s.path(release, ".json"))
 				if frozen.GoArch != runtime.GOARCH {
 					t.Skipf("a node refuses data that was written on %s", frozen.GoArch)
@@ -80,7 +108,9 @@ func eachFixture(t *testing.T, s shape, test func(*opened)) {
 				dir, scenario := unpack(t, s.path(release, ".tar.zst")), loadScenario(t, release, s.cluster())
 				synctest.Test(t, func(t *testing.T) {
 					time.Sleep(time.Until(frozen.Killed.AddDate(years, 0, 0)))
-					test(&opened{newNodes(t, s, dir, years > 0), release, frozen, scenario})
+					n := newNodes(t, release, s, dir)
+					n.later, n.saved = years > 0, frozen.Saved
+					test(&opened{n, release, frozen, scenario})
 				})
 			})
 		}
@@ -173,7 +203,11 @@ func (o *opened) awaitMigration() {
 
 // columnarCopies returns the modification times of the columnar copies of segments.
 func (o *opened) columnarCopies() map[string]time.Time {
-	paths, err := filepath.Glob(filepath.Join(o.dir, "*", "segments", "*", "*", "*.col"))
+	segments := filepath.Join(o.dir, "*", "segments")
+	if o.archive != nil {
+		segments = filepath.Join(o.dir, "archive")
+	}
+	paths, err := filepath.Glob(filepath.Join(segments, "*", "*", "*.col"))
 	must(o.t, err)
 	times := map[string]time.Time{}
 	for _, path := range paths {

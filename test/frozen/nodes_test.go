@@ -15,8 +15,12 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/cli/commands"
+	"github.com/granary-dev/granary/cluster/network/nodetls"
+	"github.com/granary-dev/granary/internal/certs"
 	"github.com/granary-dev/granary/internal/version"
 	"github.com/granary-dev/granary/node"
+	"github.com/granary-dev/granary/persistence/archive"
+	"github.com/granary-dev/granary/persistence/archive/location"
 	"github.com/granary-dev/granary/persistence/verify"
 	"github.com/granary-dev/granary/test/testkit"
 )
@@ -26,18 +30,33 @@ type nodes struct {
 	client
 	shape
 	dir       string
+	archive   archive.Store  // nil unless it is shared
+	tls       *nodetls.Store // nil without certificates
+	carrier   *carrier
 	processes []*node.Process
 	log       logBuffer
 }
 
-func newNodes(t *testing.T, s shape, dir string, later bool) *nodes {
-	n := &nodes{shape: s, dir: dir}
+const certificateValidity = 365 * 24 * time.Hour
+
+func newNodes(t *testing.T, release string, s shape, dir string) *nodes {
+	n := &nodes{shape: s, dir: dir, carrier: newCarrier()}
+	var err error
+	if s.sharesArchive(release) {
+		n.archive, err = location.OpenForNode(filepath.Join(dir, "archive"))
+		must(t, err)
+	}
+	if s.hasCertificates(release) {
+		must(t, certs.Init(filepath.Join(dir, "certs"), nil, certificateValidity))
+		n.tls, err = nodetls.Open(filepath.Join(dir, "certs"), nodetls.Allow, slog.New(slog.DiscardHandler))
+		must(t, err)
+	}
 	transport := &http.Transport{
 		DialContext:       func(ctx context.Context, _, address string) (net.Conn, error) { return dial(ctx, address) },
 		DisableKeepAlives: true, // bufconn may apply a request's deadline to the next one
 	}
-	n.client = client{t: t, http: &http.Client{Transport: transport}, cli: n.cli, later: later,
-		variables: map[string]string{"files": "testdata/files", "backup": "file://" + filepath.Join(dir, "backup")}}
+	n.client = client{t: t, http: &http.Client{Transport: transport}, cli: n.cli,
+		paths: map[string]string{"files": "testdata/files", "backup": "file://" + filepath.Join(dir, "backup")}}
 	t.Cleanup(func() {
 		n.stop()
 		time.Sleep(time.Minute) // memberlist does not wait for its last probe
@@ -59,9 +78,11 @@ func (n *nodes) start() {
 	var started sync.WaitGroup
 	n.processes = make([]*node.Process, len(n.nodes))
 	for i, name := range n.nodes {
-		o := node.ProcessOptions{Listener: listen(newAddress()), Cluster: node.ClusterOptions{NodeName: name}}
+		o := node.ProcessOptions{Listener: listen(newAddress()), Cluster: node.ClusterOptions{NodeName: name, TLS: n.tls},
+			Connectors: n.carrier}
 		o.Options = node.Options{DataDir: filepath.Join(n.dir, name), Catalog: kinds, Version: "v" + version.Number(),
 			MinLookupTimeout: time.Minute, Logger: slog.New(slog.NewTextHandler(&n.log, nil)).With("node", name)}
+		o.Archive.Shared = n.archive
 		if n.cluster() {
 			o.Cluster = node.ClusterOptions{Name: "granary", NodeName: name, ListenPeer: newAddress(),
 				ListenGossip: seeds[i], Seeds: seeds, Expect: len(seeds), Insecure: true}
@@ -118,7 +139,8 @@ func (n *nodes) cli(args []string) ([]byte, error) {
 func (n *nodes) verify() {
 	n.t.Helper()
 	for _, name := range n.nodes {
-		report, err := verify.Run(n.t.Context(), verify.Options{Dir: filepath.Join(n.dir, name), Catalog: kinds})
+		report, err := verify.Run(n.t.Context(),
+			verify.Options{Dir: filepath.Join(n.dir, name), Archive: n.archive, Catalog: kinds})
 		must(n.t, err)
 		delete(report.Unrun, "an erasure has redacted the grain")
 		if report.Total > 0 || report.Turns == 0 || len(report.Unrun) > 0 {

@@ -57,8 +57,11 @@ type step struct {
 
 	// Omit removes the members with these names from the result, at any depth.
 	Omit []string `json:"omit,omitempty"`
-	// Save sets variables, which later steps use as ${NAME}, to the values at paths such as cases.0.name.
+	// Save sets variables, which later steps use as ${NAME}, to the values at paths such as cases.0.name. They are frozen
+	// too.
 	Save map[string]string `json:"save,omitempty"`
+	// Detach leaves a call running until the crash.
+	Detach bool `json:"detach,omitempty"`
 	// Fails is a part of the error that the action must return.
 	Fails string `json:"fails,omitempty"`
 	// Await repeats the action until its result includes this value. Want must be included in the first result.
@@ -68,7 +71,9 @@ type step struct {
 
 type object = map[string]any
 
-func atLeast(release, first string) bool { return semver.Compare("v"+release, "v"+first) >= 0 }
+func compareReleases(a, b string) int { return semver.Compare("v"+a, "v"+b) }
+
+func atLeast(release, first string) bool { return compareReleases(release, first) >= 0 }
 
 func templateFuncs(release string, cluster bool) template.FuncMap {
 	return template.FuncMap{

@@ -1,0 +1,2 @@
+def keep(ctx, patient):
+    ctx.state["patient"] = patient
