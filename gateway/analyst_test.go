@@ -31,7 +31,7 @@ func TestAnalystSendsOnlyLabels(t *testing.T) {
 	byKey, byCertificate := s.admin.withToken(token), s.admin.withCertificate(s.certificate(time.Hour, "analyst:app/a"))
 	options := orPanic(client.Credentials{CAFile: filepath.Join(s.dir, "ca.crt"), Token: token}.DialOptions())
 	conn := orPanic(client.Dial(s.serve(log.install).addr, options...))
-	t.Cleanup(func() { _ = conn.Close() })
+	testkit.Cleanup(t, func() { _ = conn.Close() })
 
 	type batch = *appv1.SendEventsRequest
 	route := func(b batch) string { return "/apps/" + b.App + "/events/" + b.Event }

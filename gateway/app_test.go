@@ -335,7 +335,7 @@ func TestClientMultiplexesAppCalls(t *testing.T) {
 	dial := func(role string) appv1.AppServiceClient {
 		options := orPanic(client.Credentials{CAFile: filepath.Join(s.dir, "ca.crt"), Token: s.key("k", role)}.DialOptions())
 		conn := orPanic(client.Dial(addr, options...))
-		t.Cleanup(func() { _ = conn.Close() })
+		testkit.Cleanup(t, func() { _ = conn.Close() })
 		return appv1.NewAppServiceClient(conn)
 	}
 	writer, reader := dial("publish:app/a"), dial("read:app/a")

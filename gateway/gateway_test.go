@@ -31,6 +31,7 @@ import (
 	"github.com/granary-dev/granary/gateway/api"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
+	"github.com/granary-dev/granary/test/testkit"
 )
 
 func TestMain(m *testing.M) {
@@ -84,7 +85,7 @@ func startWith(t testing.TB, extra api.Service, change ...func(*gateway.Options)
 	n.conn = n.dial(t)
 	n.events, n.grains, n.kinds = granaryv1.NewEventServiceClient(n.conn), granaryv1.NewGrainServiceClient(n.conn), granaryv1.NewKindServiceClient(n.conn)
 	n.web = &http.Client{Transport: &http.Transport{}}
-	t.Cleanup(func() {
+	testkit.Cleanup(t, func() {
 		n.web.CloseIdleConnections()
 		_ = n.conn.Close()
 		n.release()

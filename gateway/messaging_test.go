@@ -62,7 +62,7 @@ func startQueues(t *testing.T, s *pb.Subscription) *queues {
 		Catalog: orPanic(grains.NewCatalog(append(queue.Kinds(), loopKind.MustDefine())...)),
 	}}
 	q.start()
-	t.Cleanup(func() { _ = q.conn.Close() })
+	testkit.Cleanup(t, func() { _ = q.conn.Close() })
 	orPanic(q.CreateTopic(t.Context(), &pb.CreateTopicRequest{Topic: &pb.Topic{Name: "t"}}))
 	q.want("", q.subscribe(s))
 	return q

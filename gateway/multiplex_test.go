@@ -237,7 +237,7 @@ func (l *callLog) warmUp(t *testing.T, events v1.EventServiceClient) {
 
 func dialEvents(t *testing.T, addr string, options ...grpc.DialOption) v1.EventServiceClient {
 	conn := orPanic(client.Dial(addr, options...))
-	t.Cleanup(func() { _ = conn.Close() })
+	testkit.Cleanup(t, func() { _ = conn.Close() })
 	return v1.NewEventServiceClient(conn)
 }
 

@@ -29,7 +29,7 @@ func (s *secured) startProvider(groupRoles string) func(subject string) caller {
 	provider := &oidctest.Server{Algorithms: []string{oidc.ES256},
 		PublicKeys: []oidctest.PublicKey{{PublicKey: key.Public(), KeyID: "1", Algorithm: oidc.ES256}}}
 	server := httptest.NewServer(provider)
-	s.t.Cleanup(server.Close)
+	testkit.Cleanup(s.t, server.Close)
 	provider.SetIssuer(server.URL)
 	c := s.serve(func(o *gateway.Options) {
 		o.Auth.OIDC = auth.OIDC{Issuer: server.URL, Audience: "us", GroupRoles: groupRoles}

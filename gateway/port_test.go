@@ -29,7 +29,7 @@ func (n *node) tcp(t testing.TB) net.Conn {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = c.Close() })
+	testkit.Cleanup(t, func() { _ = c.Close() })
 	return c
 }
 

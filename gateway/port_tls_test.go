@@ -75,7 +75,7 @@ func (n *tlsNode) connect(target string, c client.Credentials) *grpc.ClientConn 
 	dialer := func(context.Context, string) (net.Conn, error) { return net.Dial("tcp", n.addr) }
 	conn, err := client.Dial(target, append(options, grpc.WithContextDialer(dialer))...)
 	n.check(err)
-	n.t.Cleanup(func() { _ = conn.Close() })
+	testkit.Cleanup(n.t, func() { _ = conn.Close() })
 	return conn
 }
 

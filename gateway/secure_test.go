@@ -37,6 +37,7 @@ import (
 	clusternode "github.com/granary-dev/granary/node"
 	"github.com/granary-dev/granary/persistence/retention"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
+	"github.com/granary-dev/granary/test/testkit"
 	"github.com/granary-dev/granary/test/testkit/testnode"
 )
 
@@ -112,7 +113,7 @@ func (s *secured) serve(change ...func(*gateway.Options)) caller {
 	g, l := gateway.New(o), orPanic(net.Listen("tcp", "127.0.0.1:0"))
 	s.prepare(g)
 	go func() { _ = g.Serve(l) }()
-	s.t.Cleanup(func() { g.Stop(context.WithoutCancel(s.t.Context())) })
+	testkit.Cleanup(s.t, func() { g.Stop(context.WithoutCancel(s.t.Context())) })
 	return caller{s: s, gateway: g, addr: l.Addr().String()}.withCertificate("")
 }
 
@@ -169,7 +170,7 @@ func (c caller) withKeyPair(dir, name string) caller {
 	}
 	c.conn = orPanic(grpc.NewClient(c.addr, grpc.WithTransportCredentials(credentials.NewTLS(config))))
 	c.web = &http.Client{Transport: &http.Transport{TLSClientConfig: config}}
-	c.s.t.Cleanup(func() { _ = c.conn.Close(); c.web.CloseIdleConnections() })
+	testkit.Cleanup(c.s.t, func() { _ = c.conn.Close(); c.web.CloseIdleConnections() })
 	return c
 }
 

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/granary-dev/granary/gateway"
+	"github.com/granary-dev/granary/test/testkit"
 )
 
 // openTail returns a function that reads the next event, or an error's body.
@@ -20,7 +21,7 @@ func openTail(t *testing.T, web *http.Client, url string, h http.Header) func(wa
 	req := orPanic(http.NewRequestWithContext(t.Context(), http.MethodGet, url, nil))
 	req.Header = h
 	res := orPanic(web.Do(req))
-	t.Cleanup(func() { res.Body.Close() })
+	testkit.Cleanup(t, func() { res.Body.Close() })
 	lines := bufio.NewScanner(res.Body)
 	return func(want string) string {
 		t.Helper()

@@ -17,6 +17,7 @@ import (
 
 	"github.com/granary-dev/granary/gateway"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
+	"github.com/granary-dev/granary/test/testkit"
 )
 
 func startDetached(t *testing.T, hold time.Duration, ready func() error) *node {
@@ -30,7 +31,7 @@ func startDetached(t *testing.T, hold time.Duration, ready func() error) *node {
 	go func() { _ = n.gateway.Serve(l) }()
 	n.conn = n.dial(t)
 	n.events, n.kinds = granaryv1.NewEventServiceClient(n.conn), granaryv1.NewKindServiceClient(n.conn)
-	t.Cleanup(func() {
+	testkit.Cleanup(t, func() {
 		n.web.CloseIdleConnections()
 		_ = n.conn.Close()
 		n.halt(t, 5*time.Second)

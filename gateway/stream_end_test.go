@@ -148,7 +148,7 @@ func newHole(t *testing.T, to string) *hole {
 		close(h.cut)
 		done <- struct{}{}
 	}()
-	t.Cleanup(func() {
+	testkit.Cleanup(t, func() {
 		_ = l.Close()
 		<-ready
 		_ = h.client.Close()

@@ -123,7 +123,7 @@ func (s *Spool) WriteDays(ctx context.Context, d *Days, progress func(phase stri
 	}
 	defer w.temp.Close()
 	if len(kept) > 0 && len(files) > 0 {
-		w.report.Unshared, err = d.unifyTypes(ctx, kept, w)
+		w.report.Unshared, err = unifyTypes(ctx, d, kept, w)
 	}
 	if err != nil {
 		return DaysReport{}, err

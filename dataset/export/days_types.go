@@ -11,7 +11,7 @@ import (
 
 // unifyTypes gives each column one type in the new and the kept days, because DuckDB would silently convert all values
 // to the type in the first file. It returns the columns that the last kept day does not share.
-func (d *Days) unifyTypes(ctx context.Context, kept []archive.Object, w *dayWriter) (unshared []string, _ error) {
+func unifyTypes(ctx context.Context, d *Days, kept []archive.Object, w *dayWriter) (unshared []string, _ error) {
 	last, err := openStored(ctx, d.Store, kept[len(kept)-1])
 	if err != nil {
 		return nil, err
@@ -27,21 +27,21 @@ func (d *Days) unifyTypes(ctx context.Context, kept []archive.Object, w *dayWrit
 		removed = slices.DeleteFunc(removed, func(name string) bool { return name == c.name })
 	}
 	if len(differing) > 0 {
-		err = d.widen(ctx, kept, differing, w)
+		err = widen(ctx, d, kept, differing, w)
 	}
 	return append(unshared, removed...), err
 }
 
 // widen rewrites the kept days with the types of some columns. It writes nothing unless all values stay the same. The
 // last day comes last, so the next export completes an interrupted one.
-func (d *Days) widen(ctx context.Context, kept []archive.Object, wider []*column, w *dayWriter) error {
+func widen(ctx context.Context, d *Days, kept []archive.Object, wider []*column, w *dayWriter) error {
 	var narrow []*storedFile
 	for _, o := range kept {
 		f, err := openStored(ctx, d.Store, o)
 		if err != nil {
 			return err
 		}
-		differs, err := d.checkWidening(f, wider)
+		differs, err := checkWidening(d, f, wider)
 		if err != nil {
 			return err
 		}
@@ -73,7 +73,7 @@ func (d *Days) widen(ctx context.Context, kept []archive.Object, wider []*column
 
 // checkWidening reports whether a file has other types. It fails unless such a column is empty, or has integers that
 // become reals.
-func (d *Days) checkWidening(f *storedFile, wider []*column) (differs bool, err error) {
+func checkWidening(d *Days, f *storedFile, wider []*column) (differs bool, err error) {
 	foreign := slices.ContainsFunc(f.columnNames(), func(name string) bool { return f.encodingOf(name) == nil })
 	for _, c := range wider {
 		leaf, found := f.Schema().Lookup(c.name)

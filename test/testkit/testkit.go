@@ -49,6 +49,15 @@ func SucceedsSoon(t testing.TB, check func() error) {
 	}
 }
 
+// Cleanup is [testing.TB.Cleanup] for a function that refers to much memory, such as a node. Package testing keeps the
+// cleanup functions of a parallel test until all tests have ended.
+func Cleanup(t testing.TB, f func()) {
+	t.Cleanup(func() {
+		f()
+		f = nil
+	})
+}
+
 // DefaultFlags sets the flags that the command line did not. Call it from TestMain.
 func DefaultFlags(values map[string]string) {
 	flag.Parse()

@@ -40,7 +40,7 @@ func Connect(t *testing.T, target string) *grpc.ClientConn {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = conn.Close() })
+	testkit.Cleanup(t, func() { _ = conn.Close() })
 	return conn
 }
 

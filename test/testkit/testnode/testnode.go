@@ -26,7 +26,7 @@ func Start(t testing.TB, o node.Options) *node.Node {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() {
+	testkit.Cleanup(t, func() {
 		if err := n.Close(); err != nil {
 			t.Errorf("closing the node: %v", err)
 		}
@@ -53,7 +53,7 @@ func Serve(t testing.TB, o node.ProcessOptions) *Server {
 		t.Fatal(err)
 	}
 	s := &Server{Process: p, t: t}
-	t.Cleanup(s.Stop)
+	testkit.Cleanup(t, s.Stop)
 	if s.Conn, err = client.Dial(p.Addr()); err != nil {
 		t.Fatal(err)
 	}
