@@ -18,7 +18,7 @@ import (
 func (r *rig) allocated(f func()) (count, bytes uint64) {
 	// The counters cover the process, and the in-memory WAL grows in the background until it is synced.
 	b := r.w.store.NewBatch()
-	r.must(errors.Join(b.LogData(nil, nil), b.Commit(pebble.Sync)))
+	r.must(errors.Join(b.Delete([]byte("no such key"), nil), b.Commit(pebble.Sync)))
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	f()

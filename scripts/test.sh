@@ -90,7 +90,7 @@ go_test=(go test -vet=off "${build_flags[@]}") # `make lint` vets
 case $suite in
 short)
 	flags=(-test.timeout=10m "-test.skip=^($long_tests)$")
-	patterns='./test/frozen ./test/lives ./apps/... ./gateway/... ./persistence/... ./...'
+	patterns='./cli/commands ./test/frozen ./apps ./gateway/... ./test/lives ./apps/... ./persistence/... ./...'
 	;;
 core)
 	flags=(-test.timeout=10m "-test.run=^($core_tests)$")

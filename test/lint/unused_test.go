@@ -22,7 +22,7 @@ var calledIndirectly = []string{
 	"PostSystemMessage", "RegisterHandlers", "UserMessageCount",
 	// memberlist
 	"NodeMeta", "NotifyAlive", "NotifyJoin", "NotifyUpdate", "NotifyLeave", "NotifyPingComplete", "NotifyConflict",
-	"AckPayload", "NotifyMsg", "GetBroadcasts", "LocalState", "MergeRemoteState",
+	"AckPayload", "NotifyMsg", "GetBroadcasts", "LocalState", "MergeRemoteState", "PacketCh", "FinalAdvertiseAddr",
 	// Pebble and Raft
 	"UpdateGetAllowedWithoutPermission", "MeasureCPU", "CumulativeStats", "Preallocate", "Debugf", "Infof",
 	// Starlark
