@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs a suite of Go tests for the Makefile. Usage: test.sh short|core|long|race|race-long [-n | PACKAGE...]
 #
-# -n prints an equivalent `go test` command instead. If ONLY lists packages, the suite leaves out all others.
+# -n prints an equivalent `go test` command instead. If ONLY lists packages, as ./DIRECTORY, only those run.
 # JOBS is the number of compilers, linkers and tests that run at once.
 # Packages with real clusters run last, once the compiler and the other packages no longer need the CPU.
 set -euo pipefail

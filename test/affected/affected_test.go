@@ -44,6 +44,13 @@ func TestAffectedPackages(t *testing.T) {
 	}
 }
 
+func TestDeletedPackageAffectsItsImporters(t *testing.T) {
+	g := graph{"user": {Deps: []string{module + "/gone"}}, "other": {}}
+	if got := g.affectedBy([]string{"gone/gone.go"}); !slices.Equal(got, []string{"./user"}) {
+		t.Errorf("got %v, want ./user", got)
+	}
+}
+
 func TestStagesOfPaths(t *testing.T) {
 	rows := must(readTable(root))
 	for file, want := range map[string]string{
@@ -52,6 +59,8 @@ func TestStagesOfPaths(t *testing.T) {
 		"actors/turn.go":             "chaos check compat race test test-frozen test-long",
 		"cluster/network/peer/a.go":  "chaos chaos-partial check compat race test test-frozen test-long",
 		"client/python/granary/a.py": "test test-clients test-dist",
+		"examples/a/README.md":       "check check-console test test-clients test-examples test-long",
+		"scripts/long-tests.txt":     "default race test-long",
 		"go.mod":                     "",
 		"granary.go":                 "",
 		"newlayer/a.go":              "",

@@ -14,6 +14,9 @@ import (
 	"strings"
 )
 
+// defaultStages stands for those of a plain `.ci/run`, with all Go packages.
+const defaultStages = "default"
+
 func main() {
 	log.SetFlags(0)
 	if len(os.Args) != 2 {
@@ -37,7 +40,10 @@ func run(commit string) error {
 	stages, unknown := table.stagesFor(changed)
 	if len(unknown) > 0 {
 		log.Printf("%s has no row for %s, so the default stages run, with all Go packages", tableFile, unknown[0])
-		fmt.Println(strings.Join(append(stages, "default"), " "))
+		stages = append(stages, defaultStages)
+	}
+	if slices.Contains(stages, defaultStages) {
+		fmt.Println(strings.Join(stages, " "))
 		return nil
 	}
 	graph, err := loadGraph(".")

@@ -86,8 +86,11 @@ func (g graph) affectedBy(files []string) (packages []string) {
 	owners, recompiled := map[string]bool{}, map[string]bool{}
 	for _, file := range files {
 		owners[g.ownerOf(file)] = true
+		if isSource(file) { // its package may be gone
+			recompiled[path.Dir(file)] = true
+		}
 		for dir, p := range g {
-			recompiled[dir] = recompiled[dir] || p.compiles(dir, file)
+			recompiled[dir] = recompiled[dir] || p.embeds(dir, file)
 		}
 	}
 	differs := func(dir string) bool {
@@ -118,11 +121,12 @@ func (g graph) ownerOf(file string) string {
 	return dir
 }
 
-// compiles reports whether the package in dir has, or had, a file as its source or embeds it.
-func (p *goPackage) compiles(dir, file string) bool {
-	if path.Dir(file) == dir && slices.Contains([]string{".go", ".s"}, path.Ext(file)) {
-		return !strings.HasSuffix(file, "_test.go")
-	}
+func isSource(file string) bool {
+	return slices.Contains([]string{".go", ".s"}, path.Ext(file)) && !strings.HasSuffix(file, "_test.go")
+}
+
+// embeds reports whether the package in dir embeds a file, or would if it existed.
+func (p *goPackage) embeds(dir, file string) bool {
 	for _, pattern := range p.EmbedPatterns {
 		pattern = path.Join(dir, strings.TrimPrefix(pattern, "all:"))
 		for name := file; name != "."; name = path.Dir(name) { // a pattern may name a directory
