@@ -58,7 +58,7 @@ func TestStagesOfPaths(t *testing.T) {
 		"actors/turn_test.go":        "check race test test-long",
 		"actors/turn.go":             "chaos check compat race test test-frozen test-long",
 		"cluster/network/peer/a.go":  "chaos chaos-partial check compat race test test-frozen test-long",
-		"client/python/granary/a.py": "test test-clients test-dist",
+		"client/python/granary/a.py": "check-clients test test-clients test-dist",
 		"examples/a/README.md":       "check check-console test test-clients test-examples test-long",
 		"scripts/long-tests.txt":     "default race test-long",
 		"go.mod":                     "",
