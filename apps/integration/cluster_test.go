@@ -119,7 +119,6 @@ func (c *cluster) startAll() {
 	if len(c.procs) > 1 {
 		c.awaitReplicated()
 	}
-	c.dial()
 }
 
 // start starts some nodes at once.
@@ -138,11 +137,9 @@ func (c *cluster) start(nodes ...int) {
 	for _, i := range nodes {
 		c.conns[i] = testclient.Connect(c.T, c.procs[i].Addr())
 	}
-}
-
-// dial points the client at the first node, which has a new port after each start.
-func (c *cluster) dial() {
-	c.Conn, c.Catalog, c.Router = c.conns[0], c.options(0).Catalog, c.procs[0].Node().Router()
+	if slices.Contains(nodes, 0) { // the node has a new port
+		c.Conn, c.Catalog, c.Router = c.conns[0], c.options(0).Catalog, c.procs[0].Node().Router()
+	}
 }
 
 // kill stops a node without a checkpoint or a leadership transfer.
@@ -192,5 +189,4 @@ func (c *cluster) restartAfter(outage time.Duration) {
 	c.Must(p.Shutdown(c.T.Context()))
 	c.jump(outage)
 	c.start(0)
-	c.dial()
 }

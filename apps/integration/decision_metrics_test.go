@@ -49,7 +49,6 @@ func TestOneNodeCountsEachDecision(t *testing.T) {
 		beforeKill = counted(leader)
 		c.kill(leader)
 		c.start(leader)
-		c.dial()
 		sendMore()
 	})
 }

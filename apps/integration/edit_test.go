@@ -176,7 +176,6 @@ func TestAppAfterRandomEditsEqualsAFreshOne(t *testing.T) {
 				victim := c.leader(1)
 				c.kill(victim)
 				c.start(victim)
-				c.dial()
 			}
 			c.loadParts("fresh", start, i, 1)
 			if blocked := c.awaitApp("edited").Backfill.GetBlocked(); blocked != "" {

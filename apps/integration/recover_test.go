@@ -96,7 +96,6 @@ func TestRecoveredAppCountsResentEventsOnce(t *testing.T) {
 				c.recoverWith(lagging, early)
 
 				c.start(0)
-				c.dial()
 				rebuilt := func() bool {
 					_, err := os.Stat(filepath.Join(c.dirs[0], string(datadir.Recovered)))
 					return errors.Is(err, fs.ErrNotExist)

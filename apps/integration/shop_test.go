@@ -172,7 +172,6 @@ func TestAppShopThroughAFailover(t *testing.T) {
 			}
 		}
 		s.start(victim)
-		s.dial()
 		s.expectResult(rounds * concurrent)
 		s.stopAndVerify()
 	})

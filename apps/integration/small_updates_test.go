@@ -42,7 +42,6 @@ entities:
 	c.compact()
 	c.stopAndVerify()
 	c.start(0)
-	c.dial()
 
 	c.SetPolicy(policy)
 	c.compact()
