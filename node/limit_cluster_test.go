@@ -82,7 +82,7 @@ func TestHangingTurnOfADeposedLeader(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		p := newTrap(t)
 		defer close(p.release)
-		all := p.cluster(t, 3, 8*time.Second) // longer than a hand-over waits for a shard that does not answer
+		all := p.cluster(t, 3, 8*time.Second) // exceeds the leadership transfer timeout of an unresponsive shard
 		var n *node.Node
 		var hang *waiting
 		testkit.Eventually(t, "a leader has a successor", func() bool {
